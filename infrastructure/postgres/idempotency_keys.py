@@ -1,8 +1,6 @@
 """Stores the results of recent API requests by idempotency key, so that a retry returns the original result."""
 
-from collections.abc import Mapping
-
-from orderwright.infrastructure.postgres.database import Database, column_arrays
+from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("idempotency_keys")
@@ -14,10 +12,9 @@ class PostgresIdempotencyKeys:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    def claim(self, fingerprints: Mapping[bytes, bytes]) -> tuple[bytes, bytes, bytes | None]:
-        arguments = column_arrays(fingerprints.items(), "keys", "fingerprints")
-        [(key, fingerprint, result)] = self._database.rows(_SQL["claim"], arguments)
-        return key, fingerprint, result
+    def claim(self, key: bytes, fingerprint: bytes) -> tuple[bytes, bytes | None]:
+        [(first_fingerprint, result)] = self._database.rows(_SQL["claim"], {"key": key, "fingerprint": fingerprint})
+        return first_fingerprint, result
 
     def complete(self, key: bytes, fingerprint: bytes, result: bytes) -> None:
         self._database.execute(_SQL["complete"], {"key": key, "fingerprint": fingerprint, "result": result})

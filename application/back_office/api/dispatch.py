@@ -18,7 +18,7 @@ from orderwright.application.back_office.api.context import Context
 from orderwright.application.back_office.api.models import OmittedOrder, Page
 from orderwright.application.back_office.api.operation import Operation, Request
 from orderwright.application.back_office.api.scopes import ARGUMENT_SCOPES, Scope
-from orderwright.application.pipeline.commands.key_spellings import check_key, stored_spellings, unquote_key
+from orderwright.application.pipeline.commands.key_spellings import check_key, unquote_key
 from orderwright.application.pipeline.commands.result import KeyConflict, Status
 from orderwright.application.pipeline.damaged_orders import collect_omitted, naming_order
 from orderwright.domain.errors import CommandRefused, Transient, VersionConflict
@@ -53,15 +53,10 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
 
     Even without a saved result, a command takes effect only once: the command handler stores the key with the events.
     """
-
-    def scoped(spelling: str) -> bytes:
-        return sha256(json.encode([context.actor, operation.name, request.parameters, spelling])).digest()
-
     store = context.backend.idempotency_keys()
-    spellings = stored_spellings(context.key)
-    fingerprints = {scoped(spelling): _fingerprint(context, spelling, request.body) for spelling in spellings}
-    key, first_fingerprint, first_result = store.claim(fingerprints)
-    fingerprint = fingerprints[key]
+    key = sha256(json.encode([context.actor, operation.name, request.parameters, context.key])).digest()
+    fingerprint = _fingerprint(context, request.body)
+    first_fingerprint, first_result = store.claim(key, fingerprint)
     if first_fingerprint != fingerprint and not _is_other_spelling(operation, context, arguments, first_result):
         raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
     if first_result is not None:
@@ -99,11 +94,11 @@ def _has_status(result: object, status: Status) -> bool:
     return isinstance(result, CommandResponse) and result.status is status
 
 
-def _fingerprint(context: Context, key: str, body: bytes) -> bytes:
+def _fingerprint(context: Context, body: bytes) -> bytes:
     """Hash a body regardless of spacing, field order and `confirm`. The hash is keyed, as it can cover personal data."""
     with suppress(orjson.JSONDecodeError, orjson.JSONEncodeError):
         fields = orjson.loads(body)
         if isinstance(fields, dict):
             fields.pop("confirm", None)
         body = orjson.dumps(fields, option=orjson.OPT_SORT_KEYS)
-    return context.backend.keys().lookup(CustomerIdentity(message=f"{key} {sha256(body).hexdigest()}"))
+    return context.backend.keys().lookup(CustomerIdentity(message=f"{context.key} {sha256(body).hexdigest()}"))

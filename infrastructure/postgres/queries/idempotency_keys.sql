@@ -5,18 +5,14 @@
 -- name: claim
 WITH expired AS (
     DELETE FROM idempotency_keys WHERE key = ANY (ARRAY(
-        SELECT key FROM idempotency_keys WHERE expires_at < now() AND key <> ALL (%(keys)b::bytea[])
+        SELECT key FROM idempotency_keys WHERE expires_at < now() AND key <> %(key)s
         ORDER BY expires_at LIMIT 1000 FOR UPDATE SKIP LOCKED)))
-INSERT INTO idempotency_keys AS k (key, fingerprint)
-SELECT c.key, c.fingerprint
-FROM unnest(%(keys)b::bytea[], %(fingerprints)b::bytea[]) WITH ORDINALITY AS c(key, fingerprint, n)
-WHERE c.n = 1 OR (SELECT s.expires_at FROM idempotency_keys s WHERE s.key = c.key) >= now()
-ORDER BY c.n DESC LIMIT 1
+INSERT INTO idempotency_keys AS k (key, fingerprint) VALUES (%(key)s, %(fingerprint)s)
 ON CONFLICT (key) DO UPDATE SET
     fingerprint = CASE WHEN k.expires_at < now() THEN excluded.fingerprint ELSE k.fingerprint END,
     result = CASE WHEN k.expires_at < now() THEN NULL ELSE k.result END,
     expires_at = CASE WHEN k.expires_at < now() THEN excluded.expires_at ELSE k.expires_at END
-RETURNING k.key, k.fingerprint, k.result
+RETURNING k.fingerprint, k.result
 
 -- name: complete
 INSERT INTO idempotency_keys AS k (key, fingerprint, result) VALUES (%(key)s, %(fingerprint)s, %(result)s)

@@ -384,13 +384,10 @@ def test_a_key_that_an_earlier_release_stored_with_quotes_is_recognized(client, 
     requests = [commands.RefundOrder("1", amount=100), commands.AdjustStock("MAIN", "cup", 1, reason="found")]
     with monkeypatch.context() as earlier_release:
         earlier_release.setattr("orderwright.application.back_office.api.dispatch.unquote_key", lambda key: key)
-        effects = [client.execute(request, key='"k"').effect for request in requests]
-    for expected in (effects, [commands.Effect()] * 2):  # before and after the saved results expire
-        for key in ('"k"', "k"):
-            results = [client.execute(request, key=key) for request in requests]
-            assert [result.status for result in results] == [Status.DUPLICATE] * 2
-            assert [result.effect for result in results] == expected
-        shop.store.sql("UPDATE idempotency_keys SET expires_at = now() - interval '1 s'")
+        assert all(client.execute(request, key='"k"').applied for request in requests)
+    shop.store.sql("UPDATE idempotency_keys SET expires_at = now() - interval '1 s'")  # only the events keep the key
+    for key in ('"k"', "k"):
+        assert [client.execute(request, key=key).status for request in requests] == [Status.DUPLICATE] * 2
 
 
 def test_wait_for_and_events_follow_an_order_to_its_end(client, shop):
