@@ -14,7 +14,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from orderwright_backup.archive import Archive, BaseBackup, parse_position, read_history
-from orderwright_backup.autostart import disable_until_started
 from orderwright_backup.cluster import BackupError, Cluster, as_postgres, query, run
 from orderwright_backup.offsite import DESTINATION_FILE
 from orderwright_backup.stream import await_streaming
@@ -39,12 +38,6 @@ BEGIN
         WHERE c.relname = 'installation' AND c.relkind = 'r' AND a.attname = 'events_oid'
     LOOP
         EXECUTE format('UPDATE %s.installation SET events_oid = 0 WHERE single_row', schema);
-        IF to_regproc(schema || '.notice_history') IS NOT NULL AND to_regproc(schema || '.awaited_confirmation') IS NULL
-        THEN
-            EXECUTE format('SELECT %s.notice_history()', schema);
-            EXECUTE format('COMMENT ON TABLE %s.installation IS %L', schema,
-                'restored at epoch ' || pg_sequence_last_value((schema || '.epochs')::regclass));
-        END IF;
     END LOOP;
 END $$"""
 
@@ -70,7 +63,6 @@ def restore(cluster: Cluster, *, target: datetime | None, allow_gap: bool) -> No
             ) from error
         _stop_units(cluster)  # the backup timer may have started PostgreSQL again
         UNITS_STOPPED_BY_UPGRADE.unlink(missing_ok=True)
-        disable_until_started()
         _replace_database(cluster, scratch)
 
     print(f"The database is restored. Before you start Orderwright, run {NEXT_STEPS}.")
@@ -184,10 +176,7 @@ def _recover(
 def _mark_as_restored(connection: str) -> None:
     """Make every installation wait for `orderwright resume`, because a recent backup otherwise resembles a failover.
 
-    The mark is an object ID that no table has, which `sign_of_restore` treats like a loaded dump. In 0.11.0 and
-    earlier, even `doctor` clears the mark. For those releases, a comment keeps the last fencing token, which every
-    starting process advances. The migration to 0.12.0 sets the mark again only if that token is still the last one, so
-    a server that was rolled back and then used does not wait.
+    The mark is an object ID that no table has, which `sign_of_restore` treats like a loaded dump.
     """
     for name in query(connection, _DATABASES).splitlines():
         quoted = name.replace("\\", "\\\\").replace("'", "\\'")

@@ -89,22 +89,6 @@ def server(tmp_path):
         yield server
 
 
-def test_a_restore_disables_orderwright_until_the_operator_starts_it(server):
-    units = ["orderwright.service", "orderwright.target"]
-    enabled = "ls /etc/systemd/system/multi-user.target.wants"
-    server.shell(f"""
-        sed -i '/^User=/d; s|^ExecStart=.*|ExecStart=/bin/true|' /etc/systemd/system/orderwright*.service
-        systemctl enable {" ".join(units)}
-    """)
-    server.restore()
-    for unit in units:
-        assert unit not in server.shell(enabled)
-        assert unit in server.shell(f"systemctl start {unit}; {enabled}")
-
-    server.shell("systemctl disable --now orderwright.service; systemctl start orderwright.service")
-    assert "orderwright.service" not in server.shell(enabled)
-
-
 def test_a_restore_marks_the_installations_in_every_database_and_schema(server):
     table = "installation (single_row, events_oid) AS VALUES (true, 7::oid)"
     connect = """\\connect "dbname='shop\\'s = staging'"\n"""

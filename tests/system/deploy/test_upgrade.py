@@ -144,17 +144,6 @@ def test_a_restored_backup_of_a_release_without_the_gate_waits_after_its_upgrade
         await_closed_orders(server, 1)
 
 
-@pytest.mark.night
-def test_a_server_that_was_restored_and_used_with_a_release_without_the_gate_does_not_wait_after_its_upgrade(tmp_path):
-    with installed_release(RELEASE_0_11_0, tmp_path) as server:
-        repair_step(server)
-        server.run_script(f"{DEPLOY}/release.sh")
-        back_up_and_restore(server)
-        server.run_script(f"{ORDERWRIGHT} recover --yes; systemctl start orderwright.service")
-        assert "orderwright resume" not in upgrade(server)
-        assert_orders_ship(server, RELEASE)
-
-
 def back_up_and_restore(server):
     cluster = server.run_script("pg_lsclusters --no-header | awk '{ print $1 \"-\" $2 }'").strip()
     server.run_script(f"systemctl start pg_basebackup@{cluster}; orderwright-backup restore {cluster}")
