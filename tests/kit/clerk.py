@@ -211,7 +211,6 @@ _COMMANDS = {
     ),
     ActionName.WRITE_OFF_PAYMENT: lambda order, *_: c.CollectPayment(order, how="written_off"),
     ActionName.REFUND_AMOUNT: lambda order, action, _: c.RefundOrder(order, amount=action.amount.amount),
-    ActionName.REFUND_UNITS: lambda order, action, _: c.RefundOrder(order, lines=_lines(action), reason=action.reason),
     ActionName.REFUND_ALL: lambda order, *_: c.RefundOrder(order),
     ActionName.DECIDE_REFUND: lambda order, action, _: c.DecideRefund(
         order, item=action.item, earlier_refunds=action.earlier_refunds

@@ -38,7 +38,6 @@ class ActionName(StrEnum):
     RECORD_PAID_ELSEWHERE = auto()
     WRITE_OFF_PAYMENT = auto()
     REFUND_AMOUNT = auto()
-    REFUND_UNITS = auto()  # only in items that earlier releases stored
     REFUND_ALL = auto()
     WITHDRAW_REFUND = auto()
     DECIDE_REFUND = auto()
@@ -111,10 +110,8 @@ class Condition(StrEnum):
     EDITED_AFTER_BACKUP = auto()
     REFUND_WAS_PAID = auto()
     PAID_ELSEWHERE = auto()
-    NOT_CAPTURED = auto()  # only in items that earlier releases stored
     GOODS_ARE_BACK = auto()
     UNRELATED_REFUND_AND_GOODS_BACK = auto()
-    NOT_CAPTURED_AND_GOODS_BACK = auto()  # only in items that earlier releases stored
     ORIGINAL_ARRIVED = auto()
     DIFFERENCE_IS_PAID = auto()
     NOT_PAID = auto()
@@ -319,10 +316,8 @@ _CLAUSES = {
     Condition.DIFFERENCE_IS_PAID: "the customer has paid the difference, or pays it with the rest",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
     Condition.ORIGINAL_ARRIVED: "the lost goods have reached the customer after all",
-    Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
     Condition.GOODS_ARE_BACK: "the goods are back and sellable, and no count or adjustment has added them to the stock",
     Condition.UNRELATED_REFUND_AND_GOODS_BACK: "the earlier refund was for something else, and you can restock the goods",
-    Condition.NOT_CAPTURED_AND_GOODS_BACK: "the original was paid elsewhere or written off, and you can restock the goods",
 }
 _COMMANDS = {
     ActionName.SHOW_ORDER: "orders show {order}",
@@ -340,7 +335,6 @@ _COMMANDS = {
     ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere {amount}",
     ActionName.WRITE_OFF_PAYMENT: "orders collect {order} --how written-off",
     ActionName.REFUND_AMOUNT: "payments refund {order} {amount}",
-    ActionName.REFUND_UNITS: "payments refund {order} {lines} --reason {reason}",
     ActionName.REFUND_ALL: "payments refund {order} --all",
     ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",
     ActionName.DECIDE_REFUND: "payments decide {order} {item} {earlier}",

@@ -143,8 +143,7 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
     """Return the route arguments for each thing that a button can refer to."""
     order = {"order_id": decode_id(action.order_id)}
     # Without units, the form suggests the whole parcel, and asks what an earlier refund was for.
-    is_lacking = action.reason and action.name is not ActionName.REFUND_UNITS
-    named = action.units if is_lacking or action.name is ActionName.RECEIVE_RETURN else ()
+    named = action.units if action.reason or action.name is ActionName.RECEIVE_RETURN else ()
     lines = {f"line-{units.line}": units.quantity for units in named}
     return {
         "": {},
@@ -272,7 +271,6 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.RECORD_PAID_ELSEWHERE: _COLLECT,
     ActionName.WRITE_OFF_PAYMENT: _COLLECT,
     ActionName.REFUND_AMOUNT: _REFUND,
-    ActionName.REFUND_UNITS: _RESHIP_OR_REFUND,
     ActionName.REFUND_ALL: _REFUND,
     ActionName.WITHDRAW_REFUND: ("withdraw_refund_form", "Withdraw a refund", "order"),
     ActionName.DECIDE_REFUND: ("decide_refund_form", "Deduct or ignore", "item"),
