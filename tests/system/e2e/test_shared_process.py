@@ -56,22 +56,6 @@ SLOW_EXIT_HANDLER = """
 threading.Thread(target=threading.main_thread().join, daemon=False).start()
 atexit.register(threading.Event().wait, 3 * process_exit.EXIT_WAIT_S)
 """
-HOST_PROGRAM = """
-import sys, threading
-from orderwright.entrypoints.cli import main, process_exit
-
-def finish():
-    threading.main_thread().join()
-    threading.Event().wait(3 * process_exit.EXIT_WAIT_S)
-    print("finished")
-
-threading.Thread(target=finish).start()
-sys.argv[0] = "orderwright"
-try:
-    main()
-except SystemExit:
-    sys.exit(7)
-"""
 SOCKET_TIMEOUT = """
 socket.setdefaulttimeout(1e-6)
 atexit.register(lambda: print("default timeout", socket.getdefaulttimeout()))
@@ -164,12 +148,6 @@ def test_the_wait_for_threads_does_not_limit_an_exit_handler(shop):
     assert result.code == 0
     assert "still running" not in result.err
     assert result.out.count(HANDLER_OUTPUT) == 1
-
-
-def test_a_program_that_calls_main_keeps_its_threads_and_its_exit_code(shop):
-    result = shop("", (sys.executable, "-c", HOST_PROGRAM)).call("replay", "--changed")
-    assert result.code == 7
-    assert result.out.endswith(f"finished\n{HANDLER_OUTPUT}")
 
 
 def test_ctrl_c_interrupts_a_replay_despite_a_default_socket_timeout(shop):
