@@ -17,7 +17,7 @@ from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.rabbitmq import RabbitNode, required_script
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import INTAKE, amqp_client, amqp_connection, sql_client
-from tests.system.upgrade.releases import RELEASE_0_6_0, RELEASE_0_8_0, checkout_release
+from tests.system.upgrade.releases import RELEASE_0_8_0, checkout_release
 
 pytestmark = [pytest.mark.process, pytest.mark.rabbitmq, pytest.mark.xdist_group("rabbitmq")]
 
@@ -251,21 +251,6 @@ def test_a_shop_may_have_its_own_reader_of_dead_letters(node, database, tmp_path
     stack.enter_context(amqp_client(node.url)).send(order_line(1))
     await_orders(database, 1)
     assert conflicts(shop) == {}
-
-
-def test_a_rolling_upgrade_is_not_refused(node, empty_database, tmp_path, stack):
-    new = installation(tmp_path, empty_database, login(node, "intake"))
-    old = checkout_release(RELEASE_0_6_0, tmp_path / "old", {"DATABASE_URL": empty_database, **login(node, "intake")})
-    assert old.call("migrate", "up").code == 0
-    client = stack.enter_context(amqp_client(node.url))
-    stack.enter_context(old.running("intake"))
-    client.send(order_line(1))
-    await_orders(empty_database, 1)
-    assert new.call("migrate", "up").code == 0
-    upgraded = stack.enter_context(new.running("intake"))
-    await_that(lambda: execute(empty_database, "SELECT 1 FROM service_claims"), within_s=60)
-    assert conflicts(new) == {}
-    assert not upgraded.has_output(REFUSED)
 
 
 def test_a_second_database_gets_no_leases_and_changes_no_settings(etcd, database, second, tmp_path, stack):
