@@ -14,7 +14,7 @@ from pathlib import Path
 
 from tools.containers import images
 from tools.containers.engine import run_isolated
-from tools.containers.scenarios import PREVIOUS_RELEASE, RELEASE_WITH_OLDER_SCHEMA, SCENARIOS
+from tools.containers.scenarios import PREVIOUS_RELEASE, SCENARIOS
 
 
 def main() -> int:
@@ -33,7 +33,7 @@ def main() -> int:
         cache = (options.cache or directory / "cache").absolute()
         cache.mkdir(parents=True, exist_ok=True)
         print("== downloads", flush=True)
-        images.download(cache, commits=[RELEASE_WITH_OLDER_SCHEMA, PREVIOUS_RELEASE, "HEAD"])
+        images.download(cache, commits=[PREVIOUS_RELEASE, "HEAD"])
         plugins = directory / ".docker/cli-plugins"
         plugins.mkdir(parents=True)
         (plugins / "docker-compose").symlink_to(images.compose_program(cache))

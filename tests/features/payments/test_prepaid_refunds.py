@@ -7,6 +7,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.back_office.payments.commands import SyncPayment
+from orderwright.application.pipeline.dead_letters import DeadLetterManager, Redrive, parse_filter
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import RefundPayment
@@ -14,6 +15,8 @@ from orderwright.domain.process.accounts.balance import balance, funding
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.values import OrderLine
 from tests.features.recovery.dead_letters import confirm
+from tests.integration.application.pipeline.dead_letters.manager import ADA
+from tests.kit.memory.dead_letters import MemoryDeadLetters
 from tests.kit.orders import eur
 from tests.kit.parameters import slow_after
 from tests.kit.shop.checkouts import examplepay_shop, stripe_shop
@@ -171,6 +174,24 @@ def test_a_refund_by_staff_waits_for_a_decision_after_an_unreported_refund_at_th
         confirm(shop, job)
     assert refunds(shop) == ([2000] if is_same_refund else [2000, 2000])
     assert (shop.items(), shop.dead_letters()) == ([] if is_return and is_same_refund else ["shortfall-2000"], {})
+
+
+@pytest.mark.parametrize(("terms", "retried"), [("step=refund", 0), ("order=o1 step=refund", 1)])
+def test_a_bulk_retry_skips_a_refund_that_may_repeat_another_unless_it_names_the_order(shop, terms, retried):
+    shop.provider.refund(ship_everything(shop), 2000)
+    shop.do(c.RefundOrder("o1", lines={3: 1}))
+    manager = DeadLetterManager(
+        store=shop.store,
+        dead_letters=MemoryDeadLetters(shop.store),
+        publisher=None,
+        send_wakeups=shop.send_wakeups,
+        policy=shop.policy,
+        warehouses=(),
+        messages=None,
+    )
+    redrive = Redrive(source=manager, decide=lambda ids: manager.retry(ids, ADA), wait=lambda _: False)
+    tally = redrive.run(parse_filter(terms, now=shop.store.now()), shop.store.now())
+    assert (tally.total, tally.done) == (1, retried)
 
 
 def test_a_worker_repeats_a_failed_refund_at_the_provider_for_cancelled_goods_and_staff_do_not(shop):

@@ -20,7 +20,7 @@ from tests.system.deploy.one_server import (
 )
 from tests.system.deploy.sandbox import Sandbox
 from tests.system.upgrade import hosted_checkout
-from tests.system.upgrade.releases import checkout_release
+from tests.system.upgrade.releases import ROLLING_MIGRATION, checkout_release
 
 OLD = "/opt/orderwright/old"
 DEPLOY = "/opt/orderwright/source/deploy"
@@ -66,7 +66,6 @@ def installed_release(commit, directory):
         shell(settings.replace("orderwright init", f"orderwright init --gateway-url {GATEWAY}"))
         shell(f"""
             sed -i '1i custom_steps = ["shop_steps:notify"]' /etc/orderwright/orderwright.toml
-            sed -i /^reserve_paid_preorders/d /etc/orderwright/orderwright.toml  # as the changelog says
             systemctl enable --now pg_receivewal@{version}-main pg_basebackup@{version}-main.timer
             rm -r {DEPLOY}
             cp -r {ROOT}/deploy {DEPLOY}
@@ -88,11 +87,19 @@ def current_release(server):
     return server.run_script("readlink /opt/orderwright/current").strip()
 
 
-def open_report(server, *, name="report", query="SELECT FROM order_summary_v1"):
-    """Leave a transaction open after the query, and return its server process.
+def add_migration(server, sql):
+    """Give this checkout a further migration, which only the sandbox sees."""
+    server.run_script(f"cp -r {ROOT}/migrations /srv/migrations && mount --bind /srv/migrations {ROOT}/migrations")
+    server.write("/srv/migrations/9999_later.sql", sql)
+
+
+def open_report(server, *, name="report"):
+    """Open a transaction that blocks a new migration but no running process, and return its server process.
 
     `migrate preflight` ignores the transaction if its application name starts with "orderwright".
     """
+    add_migration(server, ROLLING_MIGRATION)
+    query = "SELECT FROM events"
     server.run_script(f"({{ echo 'BEGIN; {query};'; sleep infinity; }} | PGAPPNAME={name} {PSQL}) >/dev/null 2>&1 &")
     session = f"SELECT pid FROM pg_stat_activity WHERE application_name = '{name}' AND query LIKE 'SELECT%'"
     await_that(lambda: Operator(server).psql(session), within_s=60)

@@ -9,7 +9,7 @@ import pytest
 
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.kit.paths import ROOT
-from tests.system.upgrade.releases import RELEASE_0_11_0, checkout_release
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
 
 KEY = "0123456789abcdef" * 3
 OTHER_KEY = "fedcba9876543210" * 3
@@ -47,6 +47,10 @@ def install_tool(checkout, directory):
     return directory / "lib"
 
 
+def modules(tool):
+    return {path.name: path.read_bytes() for path in tool.glob("orderwright_backup/*.py")}
+
+
 def test_the_tool_imports_nothing_from_a_release():
     imports_release = re.compile(r"^ *(from|import) orderwright\b", re.MULTILINE)
     assert [path.name for path in TOOL.rglob("*.py") if imports_release.search(path.read_text())] == []
@@ -82,13 +86,12 @@ def test_the_tool_names_what_it_cannot_decrypt_and_prints_no_key(tmp_path, saved
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="release.sh needs GNU coreutils")
-def test_installing_this_release_replaces_the_tool_of_0_11_0(tmp_path):
-    """That tool imports internal modules of 0.11.0. `upgrade.sh` runs `release.sh` before it switches the release."""
-    old = checkout_release(RELEASE_0_11_0, tmp_path, {}).source
+def test_installing_this_release_replaces_the_tool_of_the_previous_one(tmp_path):
+    """`upgrade.sh` runs `release.sh` before it switches the release."""
+    old = checkout_release(PREVIOUS_RELEASE, tmp_path, {}).source
     tool = install_tool(old, tmp_path)
     (tmp_path / "master_key").write_text(KEY)
-    assert check_keys(tool, tmp_path, row(OTHER_KEY)).returncode == 1
-
     install_tool(ROOT, tmp_path)
+    assert modules(tool) == modules(TOOL)
     assert check_keys(tool, tmp_path, row(KEY)).returncode == 0
     assert check_keys(tool, tmp_path, row(OTHER_KEY)).returncode == 1

@@ -1,4 +1,4 @@
-"""Run `upgrade.sh` on a server that an earlier release installed, and `release.sh` on a broken environment."""
+"""Run `upgrade.sh` on a server that the previous release installed, and `release.sh` on a broken environment."""
 
 import re
 import sys
@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.kit.paths import ROOT
 from tests.kit.waiting import await_that
 from tests.system.deploy.older_release import (
     DEPLOY,
@@ -15,6 +14,7 @@ from tests.system.deploy.older_release import (
     PSQL,
     SIMULATOR_LEDGER,
     Operator,
+    add_migration,
     connect_adapter_and_shop,
     current_release,
     installed_release,
@@ -33,7 +33,7 @@ from tests.system.deploy.one_server import (
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade.releases import RELEASE_0_5_0, RELEASE_0_11_0, ROLLING_MIGRATION
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, ROLLING_MIGRATION
 
 pytestmark = [
     pytest.mark.process,
@@ -50,7 +50,7 @@ UPGRADE_UNIT = "orderwright-upgrade.service"
 
 @pytest.fixture
 def server(tmp_path):
-    with installed_release(RELEASE_0_5_0, tmp_path) as sandbox:
+    with installed_release(PREVIOUS_RELEASE, tmp_path) as sandbox:
         yield sandbox
 
 
@@ -64,6 +64,9 @@ def test_a_broken_step_leaves_the_old_release_running_and_a_repaired_one_is_upgr
     submit(server, range(1))
     processes = shell(PROCESS_IDS)
     running = shell("ls /run/units")
+    shell("systemctl enable orderwright@watch.service")
+    assert "orderwright@alerts.service" in upgrade(server, code=1)
+    shell("systemctl disable orderwright@watch.service")
     assert "shop_steps" in upgrade(server, code=1)
     assert (current_release(server), shell(PROCESS_IDS)) == (OLD, processes)
     await_closed_orders(server, 1)
@@ -125,23 +128,22 @@ def test_a_stopped_server_stays_stopped_and_rolls_back_to_the_recorded_time(serv
 
 
 @pytest.mark.night
-def test_a_restored_backup_of_a_release_without_the_gate_waits_after_its_upgrade(tmp_path):
+def test_a_restored_backup_waits_after_its_upgrade(server):
     """The backup is so recent that only the restore script can tell it from a failover."""
-    with installed_release(RELEASE_0_11_0, tmp_path) as server:
-        repair_step(server)
-        submit(server, range(1))
-        server.run_script(f"{DEPLOY}/release.sh")  # installs this checkout's restore script
-        back_up_and_restore(server)
-        server.run_script(f"{ORDERWRIGHT} doctor || true; {ORDERWRIGHT} stock receive MAIN TEA 1 --delivery D-2")
-        assert "orderwright resume" in upgrade(server)
-        assert is_waiting(server)
+    repair_step(server)
+    submit(server, range(1))
+    server.run_script(f"{DEPLOY}/release.sh")  # installs this checkout's restore script
+    back_up_and_restore(server)
+    server.run_script(f"{ORDERWRIGHT} doctor || true")
+    assert "orderwright resume" in upgrade(server)
+    assert is_waiting(server)
 
-        server.run_script("systemctl start orderwright.service")
-        assert "orderwright resume" in upgrade(server), "the script does not wait for units that cannot become ready"
-        assert "OrderClosed" not in Operator(server).psql("SELECT type FROM events")
-        recover_and_resume(server)
-        server.run_script("systemctl restart orderwright.service")
-        await_closed_orders(server, 1)
+    server.run_script("systemctl start orderwright.service")
+    assert "orderwright resume" in upgrade(server), "the script does not wait for units that cannot become ready"
+    assert "OrderClosed" not in Operator(server).psql("SELECT type FROM events")
+    recover_and_resume(server)
+    server.run_script("systemctl restart orderwright.service")
+    await_closed_orders(server, 1)
 
 
 def back_up_and_restore(server):
@@ -171,12 +173,6 @@ def running_server(server):
     repair_step(server)
     server.run_script("systemctl start orderwright.service")
     return server
-
-
-def add_migration(server, sql):
-    """Give this checkout a further migration, which only the sandbox sees."""
-    server.run_script(f"cp -r {ROOT}/migrations /srv/migrations && mount --bind /srv/migrations {ROOT}/migrations")
-    server.write("/srv/migrations/9999_later.sql", sql)
 
 
 def assert_orders_ship(server, release):
@@ -390,7 +386,7 @@ def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_los
         assert operator.printed_documents() == printed
         assert operator.open_breakers() == ["carrier"]
         unpaid = {order["order_id"] for order in operator.query("orders list --awaits-payment")}
-        assert unpaid == {"CASH", "CASH-REFUSED", sales[2]}  # an invoice of 0.5.0 counts as paid
+        assert unpaid == {"CASH", "CASH-REFUSED", sales[2]}  # the invoices are not marked `paid_later`
 
         orders = finish_the_work(operator, shop, sales)
         payments = operator.sql(PAYMENTS, "SELECT token, operation, amount FROM ledger")

@@ -1,4 +1,4 @@
-"""Run `upgrade.sh` on a running release that has work of every kind. A report blocks the first attempt."""
+"""Run `upgrade.sh` on the previous release while it has work of every kind. A report blocks the first attempt."""
 
 import csv
 import json
@@ -28,7 +28,7 @@ from tests.system.deploy.one_server import (
 )
 from tests.system.deploy.sandbox import unavailable_reason
 from tests.system.deploy.sandboxed_shop import sandboxed_shop
-from tests.system.upgrade.releases import RELEASE_0_6_0, RELEASE_0_7_0, RELEASE_0_8_0
+from tests.system.upgrade.releases import PREVIOUS_RELEASE
 
 pytestmark = [
     pytest.mark.night,
@@ -79,8 +79,6 @@ SETTINGS = (
 )
 SHOP_WEBHOOKS = "http://127.0.0.1:8080/webhooks/shops/main"
 AS_OWNER = "sudo -u postgres -g orderwright orderwright"
-BLOCKING_QUERY = "SELECT FROM checkpoints WHERE false FOR SHARE"
-"""Its table lock blocks a migration that resets a read model, but no running process."""
 
 INVOICE = {"payment": None, "settled": [{"by": "Invoice", "amount": 2000, "paid_later": True}]}
 CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 2000}], "cash_on_delivery": 2000}
@@ -352,9 +350,8 @@ def check_emails(new):
     assert Counter(new.sql(SIMULATOR_LEDGER, "SELECT order_id, template FROM mails")) == expected
 
 
-@pytest.mark.parametrize("release", [RELEASE_0_8_0, RELEASE_0_7_0, RELEASE_0_6_0])
-def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(release, tmp_path):
-    with installed_release(release, tmp_path) as server, sandboxed_shop(server) as shop:
+def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(tmp_path):
+    with installed_release(PREVIOUS_RELEASE, tmp_path) as server, sandboxed_shop(server) as shop:
         operator = PausingOperator(server)
         secret = start_old_release(operator, shop)
         leave_waiting_orders(operator)
@@ -369,7 +366,7 @@ def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(release
         assert "RUNNING" in operator.psql("SELECT order_id FROM step_runs WHERE state = 'running'")
         side_effects = operator.side_effects()
 
-        report = open_report(server, name="orderwright-report", query=BLOCKING_QUERY)
+        report = open_report(server, name="orderwright-report")
         assert "the services run as before" in upgrade(server, code=1)
         assert current_release(server) == OLD
         submit_through_outbox(server, document("BETWEEN"))
@@ -381,9 +378,7 @@ def test_all_work_finishes_once_after_a_blocked_and_a_successful_attempt(release
             operator.await_job(*job)
         assert operator.jobs() == jobs + new_jobs  # a paused step would hide a new payment or email from the providers
         assert operator.side_effects() == side_effects
-        paid = {card, late_sale, paid_invoice}  # the old release assumed the last payment
-        if release != RELEASE_0_8_0:  # earlier releases counted cash when the connector completed its order
-            paid.add(cash_in_transit)
+        paid = {card, late_sale, paid_invoice}  # without `pay_later_methods`, the last payment is assumed
         assert operator.receipts() == Counter((sale, "24.90") for sale in paid)
         assert operator.unpaid_orders() == {*UNPAID, cash, cash_in_transit} - paid
 

@@ -113,6 +113,7 @@ def both_orders_read_the_payment_first(account):
     return mock.patch.object(account.handler, "handle", delayed)
 
 
+@pytest.mark.night
 def test_the_upgrade_finds_and_holds_an_order_that_shares_a_payment(
     tmp_path, empty_database, stripe_account, simulator
 ):

@@ -5,10 +5,11 @@ import socket
 import psycopg
 import pytest
 
+from orderwright.infrastructure.postgres import migrate
 from tests.kit.program import Program
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.servers.smtp import SHIP_FROM_TOML
-from tests.system.upgrade.releases import FIRST_RELEASE, RELEASE_0_5_0, checkout_release
+from tests.system.upgrade.releases import FIRST_RELEASE, PREVIOUS_RELEASE, checkout_release
 
 pytestmark = pytest.mark.process
 
@@ -61,11 +62,12 @@ def test_doctor_fails_with_the_message_with_which_run_refuses_to_start(program, 
     assert startup["why"] in program.call("run", "--port=0", "--customer-port=0").err
 
 
-@pytest.mark.parametrize("release", [FIRST_RELEASE, RELEASE_0_5_0])
+@pytest.mark.parametrize("release", [FIRST_RELEASE, PREVIOUS_RELEASE])
 def test_doctor_finds_the_same_mistakes_before_the_migration(empty_database, tmp_path, release):
     environment = {"DATABASE_URL": empty_database}
-    old = checkout_release(release, tmp_path / "old", environment)
-    assert old.call("migrate", "up").code == 0
+    migrations = checkout_release(release, tmp_path / "old", {}).source / "migrations"
+    migrate.up(empty_database, folder=migrations)
+    pending = migrate.check(empty_database)
     new = Program(tmp_path, environment)
     (tmp_path / "templates").mkdir()
     (tmp_path / "templates/en.toml").write_text('misspelled = "Hello"')
@@ -81,8 +83,8 @@ def test_doctor_finds_the_same_mistakes_before_the_migration(empty_database, tmp
     (tmp_path / "orderwright.toml").write_text(VALID)
     report = findings(new)
     assert (report["startup"]["state"], report["migrations"]["state"]) == ("ok", "fail")
-    assert ("accepts these settings" in report["startup"]["why"]) == (release == RELEASE_0_5_0)
-    assert old.call("migrate", "check").code == 0
+    assert ("accepts these settings" in report["startup"]["why"]) == (release == PREVIOUS_RELEASE)
+    assert migrate.check(empty_database) == pending
 
 
 def test_doctor_before_the_first_start_passes_and_creates_nothing(program, database):

@@ -17,7 +17,6 @@ from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.rabbitmq import RabbitNode, required_script
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import INTAKE, amqp_client, amqp_connection, sql_client
-from tests.system.upgrade.releases import RELEASE_0_8_0, checkout_release
 
 pytestmark = [pytest.mark.process, pytest.mark.rabbitmq, pytest.mark.xdist_group("rabbitmq")]
 
@@ -160,40 +159,6 @@ def test_an_operator_admits_a_newcomer_although_rabbitmq_counts_a_consumer(node,
     assert "ow_risk" in result.err
     stack.enter_context(amqp_client(node.url)).send(order_line(1))
     await_orders(database, 1)
-
-
-@pytest.mark.parametrize(
-    ("change", "is_admitted"),
-    [
-        pytest.param("SELECT", True, id="restarted"),
-        pytest.param("UPDATE service_claims SET instance = NULL", False, id="never admitted"),
-        pytest.param("UPDATE service_claims SET instance = instance || '1'", False, id="copy on the same server"),
-        pytest.param("UPDATE service_claims SET instance = substr(instance, 3)", False, id="copy on a newer server"),
-        pytest.param("UPDATE histories SET system = 1", False, id="copy on an older server"),
-    ],
-)
-def test_the_upgrade_ends_the_refusal_of_a_database_that_0_8_0_once_admitted(
-    change, is_admitted, node, empty_database, *, tmp_path, stack
-):
-    old = checkout_release(RELEASE_0_8_0, tmp_path / "old", {"DATABASE_URL": empty_database, **login(node, "intake")})
-    assert old.call("migrate", "up").code == 0
-    with old.running("intake") as intake:
-        await_that(lambda: execute(empty_database, "SELECT 1 FROM service_claims"), within_s=60)
-        assert intake.stop().code == 0
-    refusal = "first_refused_at = now() - interval '1 hour', last_refused_at = now()"
-    execute(empty_database, f"UPDATE service_claims SET instance = '1' || instance, {refusal}")
-    execute(empty_database, "INSERT INTO histories SELECT *, now(), 0 FROM this_history() ON CONFLICT DO NOTHING")
-    execute(empty_database, change)
-    stack.enter_context(amqp_connection(node.url)).channel().basic_consume("ow_risk", callback=lambda _: None)
-
-    new = installation(tmp_path, empty_database, login(node, "intake"))
-    assert new.call("migrate", "up").code == 0
-    upgraded = stack.enter_context(new.running("intake"))
-    if is_admitted:
-        stack.enter_context(amqp_client(node.url)).send(order_line(1))
-        await_orders(empty_database, 1)
-    else:
-        upgraded.await_output(REFUSED)
 
 
 def test_the_newcomer_touches_no_wake_ups_or_dead_letters(node, database, second, simulator, tmp_path, stack):

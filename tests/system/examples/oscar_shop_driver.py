@@ -48,14 +48,9 @@ class OscarShop(ExitStack):
         self._shop_database = shop_database
         self._port, self._api_port = reserve_port(), reserve_port()
         environment = {**SETTINGS, "DATABASE_URL": database, "ORDERWRIGHT_OUTBOX_URL": shop_database}
-        self.install(Program(folder, environment), ROOT)
-
-    def install(self, program, source):
-        """Use this CLI, and the example and the library of the checkout `source`, from the next start on."""
-        self._program = program
-        self._python_path = os.pathsep.join([str(self.folder), str(source / "src")])
-        shutil.rmtree(self.folder / "shop", ignore_errors=True)
-        shutil.copytree(source / "examples/oscar_shop/shop", self.folder / "shop")
+        self._program = Program(folder, environment)
+        self._python_path = os.pathsep.join([str(folder), str(ROOT / "src")])
+        shutil.copytree(ROOT / "examples/oscar_shop/shop", folder / "shop")
 
     def start(self):
         (self.folder / "media").mkdir()
@@ -102,9 +97,6 @@ class OscarShop(ExitStack):
     def start_orderwright(self):
         self._orderwright = self.enter_context(self._program.running("run", "--port", str(self._api_port)))
         await_server(self._api_port)
-
-    def stop_orderwright(self):
-        return self._orderwright.stop()
 
     def kill_orderwright(self):
         self._orderwright.stop(signal.SIGKILL)

@@ -11,6 +11,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres import migrate, ownership
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.ownership import Ownership, UsedByAnotherDatabase
+from tests.kit.paths import ROOT
 from tests.kit.postgres.backups import adopt_copy, execute
 from tests.kit.waiting import await_that
 
@@ -137,6 +138,30 @@ def test_a_logical_copy_at_the_same_address_is_refused(postgres_server, database
     execute(postgres_server.dsn, f"DROP DATABASE {name}_original")
     adopt_copy(database)
     assert not service.join(service.claim(database))
+
+
+@pytest.mark.parametrize(
+    ("change", "is_admitted"),
+    [
+        pytest.param("SELECT", True, id="restarted"),
+        pytest.param("UPDATE service_claims SET instance = NULL", False, id="never admitted"),
+        pytest.param("UPDATE service_claims SET instance = instance || '1'", False, id="copy on the same server"),
+        pytest.param("UPDATE service_claims SET instance = substr(instance, 3)", False, id="copy on a newer server"),
+        pytest.param("UPDATE histories SET system = 1", False, id="copy on an older server"),
+    ],
+)
+def test_the_migration_ends_the_refusal_of_a_database_that_0_8_0_once_admitted(database, service, change, is_admitted):
+    claim = service.claim(database)
+    service.join(claim).stop(has_unsubscribed=False)
+    service.consumers += 1
+    refusal = "first_refused_at = now() - interval '1 hour', last_refused_at = now()"
+    execute(database, "ALTER TABLE service_claims DROP COLUMN identities")
+    execute(database, f"UPDATE service_claims SET instance = '1' || instance, {refusal}")
+    execute(database, "INSERT INTO histories SELECT *, now(), 0 FROM this_history() ON CONFLICT DO NOTHING")
+    execute(database, change)
+    [migration] = (ROOT / "migrations").glob("0127_*.sql")
+    execute(database, migration.read_text(encoding="utf-8"))
+    assert bool(service.join(claim)) == is_admitted
 
 
 def test_a_member_that_cannot_reach_its_database_leaves(database, service, monkeypatch):

@@ -8,7 +8,7 @@ from tests.kit.postgres.backups import execute
 from tests.kit.program import Program
 from tests.kit.waiting import await_that
 from tests.system.upgrade import receipts_projection
-from tests.system.upgrade.releases import RELEASE_0_11_0, checkout_release
+from tests.system.upgrade.releases import PREVIOUS_RELEASE, checkout_release
 
 pytestmark = pytest.mark.process
 
@@ -21,10 +21,10 @@ def run(program, *commands):
         assert result.code == 0, f"{command}: {result.out}{result.err}"
 
 
-def test_an_upgrade_from_0_11_0_continues_a_custom_projection_without_rebuilding_it(tmp_path, empty_database):
+def test_an_upgrade_continues_a_custom_projection_without_rebuilding_it(tmp_path, empty_database):
     shutil.copy(receipts_projection.__file__, tmp_path)
     environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_PROJECTIONS": "receipts_projection:Receipts"}
-    old = checkout_release(RELEASE_0_11_0, tmp_path, environment)
+    old = checkout_release(PREVIOUS_RELEASE, tmp_path, environment)
     run(old, "migrate up", "stock receive MAIN TEA 3 --delivery D-1", "replay receipts")
     [(table, units)] = execute(empty_database, RECEIPTS)
     assert units == 3

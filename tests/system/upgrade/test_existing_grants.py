@@ -10,7 +10,6 @@ from tests.system.upgrade.releases import (
     FIRST_RELEASE,
     PREVIOUS_RELEASE,
     RELEASE_0_5_0,
-    RELEASE_0_7_0,
     checkout_release,
 )
 
@@ -32,9 +31,9 @@ def roles(empty_database):
 @pytest.mark.parametrize(
     ("release", "kinds"),
     [
-        (FIRST_RELEASE, KINDS),
-        (RELEASE_0_5_0, (*KINDS, "keys")),
-        pytest.param(PREVIOUS_RELEASE, (*KINDS, "keys"), marks=pytest.mark.night),
+        pytest.param(FIRST_RELEASE, KINDS, marks=pytest.mark.night),
+        pytest.param(RELEASE_0_5_0, (*KINDS, "keys"), marks=pytest.mark.night),
+        (PREVIOUS_RELEASE, (*KINDS, "keys")),
     ],
 )
 def test_the_roles_of_an_earlier_release_get_the_same_grants(empty_database, roles, tmp_path, release, kinds):
@@ -63,7 +62,7 @@ def test_the_roles_of_an_earlier_release_get_the_same_grants(empty_database, rol
 
 def test_the_migrations_grant_their_new_tables_to_writers_projectors_and_readers_only(empty_database, roles, tmp_path):
     environment = {"DATABASE_URL": empty_database}
-    old = checkout_release(RELEASE_0_7_0, tmp_path / "old", environment)
+    old = checkout_release(PREVIOUS_RELEASE, tmp_path / "old", environment)
     assert old.call("migrate", "up").code == 0
     assert old.call("migrate", "grants", *(f"--{kind}={roles[kind]}" for kind in (*KINDS, "keys"))).code == 0
     execute(empty_database, f"GRANT SELECT ON events TO {roles['custom']}")
@@ -78,10 +77,7 @@ def test_the_migrations_grant_their_new_tables_to_writers_projectors_and_readers
 
     assert new.call("migrate", "grants", "--existing").code == 0
     changed = set(execute(empty_database, PRIVILEGES)) ^ migrated
-    assert {row for row in changed if row[0] != roles["reader"]} == {
-        (roles["writer"], "bundles", "DELETE"),
-        (roles["writer"], "restores", "DELETE"),  # a new privilege on an old table, for `resume --nothing-lost`
-    }
+    assert {row for row in changed if row[0] != roles["reader"]} == {(roles["writer"], "bundles", "DELETE")}
 
 
 def test_the_migrations_leave_each_role_the_functions_that_it_used_through_public(empty_database, roles, tmp_path):

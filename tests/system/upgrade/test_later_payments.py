@@ -6,7 +6,6 @@ from decimal import Decimal
 
 import pytest
 
-from tests.kit.postgres.backups import execute
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.system.upgrade.installation import Installation, day
@@ -56,29 +55,6 @@ def test_assumed_payments_stay_and_open_orders_await_their_money(empty_database,
             assert [order for order, *_ in receipts(new)] == [paid_invoice, paid_cash, open_invoice, open_cash]
             new.await_workers()
             new.attention()
-        new.run("replay --verify")
-
-
-def test_the_order_list_stops_counting_uncollected_cash_as_paid(empty_database, simulator, tmp_path):
-    with closing(FakeWooCommerce(live=True)) as shop:
-        environment = {
-            "DATABASE_URL": empty_database,
-            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
-            "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings() | {"include_unpaid": True}}),
-        }
-        old = Installation(checkout_release(RELEASE_0_8_0, tmp_path / "old", environment), empty_database)
-        old.run("migrate up")
-        shop.add_product("CUP", stock=50)
-        shop.checkout({"CUP": 2}, method="cod")
-        with old.program.running("worker") as worker:
-            ship(old)
-            worker.stop()
-        old.run("replay")
-        listed = "SELECT payment, paid, awaited FROM order_summary_v1"
-        assert execute(empty_database, listed) == [("paid", 2490, 2490)]
-        new = Installation(Program(tmp_path, environment), empty_database)
-        new.run("migrate up")
-        assert execute(empty_database, listed) == [("awaiting_payment", 0, 2490)]
         new.run("replay --verify")
 
 

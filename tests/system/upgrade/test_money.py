@@ -1,4 +1,4 @@
-"""The current money rules must not pay, collect or announce anything for the orders that a release left at rest."""
+"""The current money rules must not pay, collect or announce anything for the orders that 0.5.0 left at rest."""
 
 import json
 from contextlib import closing
@@ -6,14 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from orderwright.infrastructure.postgres import migrate
 from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
-from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.shop.warehouses import NEVER_MS
-from tests.system.upgrade.installation import Installation, day
-from tests.system.upgrade.releases import RELEASE_0_5_0, RELEASE_0_11_0, checkout_release
+from tests.system.upgrade.installation import Installation
+from tests.system.upgrade.releases import RELEASE_0_5_0, checkout_release
 
 pytestmark = pytest.mark.night
 
@@ -35,25 +33,6 @@ ORDERS = {
     "invoice": (INVOICE, [CANCEL]),
     "unpaid": (UNPAID_IMPORT, [CANCEL]),
 }
-
-PROMISE = {"by": "Invoice", "amount": 6000, "paid_later": True}
-PAID_LATER = {"payment": None, "settled": [PROMISE]}
-GIFT_CARD_AND_INVOICE = {"payment": None, "settled": [{"by": "Gift card", "amount": 1000}, PROMISE | {"amount": 5000}]}
-PAY_20 = "orders collect {} --how elsewhere --amount 20.00"
-WAYS_TO_PAY = {
-    "card": ({}, [SHIP], ("paid", 6000, 0)),
-    "gift-card": (GIFT_CARD_AND_CARD, [SHIP], ("paid", 6000, 0)),
-    "invoice": (PAID_LATER, [SHIP], ("awaiting_payment", 0, 6000)),
-    "installment": (PAID_LATER, [PAY_20], ("partially_paid", 2000, 4000)),
-    "cancelled": (PAID_LATER, [PAY_20, CANCEL], ("partially_paid", 2000, 0)),
-    "gift-card-and-invoice": (GIFT_CARD_AND_INVOICE, [], ("partially_paid", 1000, 5000)),
-    "transfer": (PAID_LATER | {"wait_for_payment": True}, [], ("awaiting_payment", 0, 6000)),
-    "cash": (CASH, [SHIP], ("awaiting_payment", 0, 6000)),
-    "collected": (CASH, [SHIP, "orders parcel {} 1 delivered"], ("paid", 6000, 0)),
-    "reshipped": (CASH, [SHIP, "parcels reship {} --problem returned"], ("paid", 6000, 0)),
-}
-"""Each order's terms, the commands that follow, and its `payment`, `paid` and `awaited` after the upgrade."""
-PAYMENTS = "SELECT order_id, payment, paid, awaited FROM order_summary_v1 ORDER BY order_id"
 
 
 def test_the_upgrade_moves_no_money_and_sends_no_email(empty_database, simulator, tmp_path):
@@ -82,70 +61,6 @@ def test_the_upgrade_moves_no_money_and_sends_no_email(empty_database, simulator
         assert execute(empty_database, "SELECT order_id, step FROM step_runs WHERE step IN ('refund', 'notify')") == []
         assert listed & set(ORDERS) == {"mixed", "invoice", "unpaid"}
         new.run("replay --verify")
-
-
-def test_the_upgrade_from_0_11_0_counts_only_received_money_as_paid(empty_database, simulator, tmp_path):
-    with closing(FakeWooCommerce(live=True)) as shop, closing(WebhookReceiver().listen()) as receiver:
-        settings = shop.settings() | {"include_unpaid": True, "pay_later_methods": ["bacs"]}
-        environment = {
-            "DATABASE_URL": empty_database,
-            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
-            "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
-            "ORDERWRIGHT_SHOPS": json.dumps({"main": settings}),
-            "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1",
-        }
-        old = Installation(checkout_release(RELEASE_0_11_0, tmp_path / "old", environment), empty_database)
-        new = Installation(Program(tmp_path, environment), empty_database)
-        simulator.behave(drop_offs=True, transit_ms=NEVER_MS)
-        old.run("migrate up")
-        receiver.secret = old.query(f"webhooks add {receiver.url} --event *")["secret"]
-        in_shop = store_each_way_to_pay(old, shop)
-        old.run("replay")
-        rows = execute(empty_database, PAYMENTS)
-        assert ("invoice", "paid", 6000, 6000) in rows
-        before = records(old, simulator, shop, receiver)
-        assert all(before[name] for name in ("captures", "mails", "webhooks", "movements"))
-
-        migrate.up(empty_database)
-        assert execute(empty_database, PAYMENTS) == rows  # reports in SQL never see an empty table
-        new.run("migrate up")
-        new.run("jobs rebuild")
-        with new.program.running("worker"), new.program.running("projector"):
-            synchronize(new)
-            new.attention()
-
-        assert records(new, simulator, shop, receiver) == before
-        expected = {name: row for name, (_, _, row) in WAYS_TO_PAY.items()} | in_shop
-        expected["reshipped-R1"] = ("awaiting_payment", 0, 6000)
-        assert {order_id: tuple(row) for order_id, *row in execute(empty_database, PAYMENTS)} == expected
-        for status in ("awaiting_payment", "partially_paid", "paid"):
-            listed = {order["order_id"] for order in new.query(f"orders list --payment {status}")}
-            assert listed == {order_id for order_id, row in expected.items() if row[0] == status}
-        new.run("replay --verify")
-
-
-def store_each_way_to_pay(old, shop):
-    """Store `WAYS_TO_PAY` and three orders of the shop. Return the rows that the shop's orders must have."""
-    for sku in ("CUP", "TEA"):
-        shop.add_product(sku, stock=50)
-        old.run(f"stock receive MAIN {sku} 50 --delivery D-1")
-    lines = [order_line(0, order_id=name, lines=LINES, total=6000, **way[0]) for name, way in WAYS_TO_PAY.items()]
-    assert old.program.call("submit", "-", stdin=b"\n".join(lines)).code == 0
-    in_shop = {
-        shop.checkout({"CUP": 2}): ("paid", 2490, 0),
-        shop.checkout({"CUP": 2}, method="cod"): ("awaiting_payment", 0, 2490),
-        shop.checkout({"CUP": 2}, method="bacs"): ("awaiting_payment", 0, 2490),
-    }
-    with old.program.running("worker") as worker:
-        synchronize(old)
-        for name, (_, commands, _) in WAYS_TO_PAY.items():
-            for command in commands:
-                old.run(command.format(name))
-                old.await_workers()
-        for _ in range(2):
-            synchronize(old)
-        worker.stop()
-    return in_shop
 
 
 def store_orders(old, shop):
@@ -178,17 +93,6 @@ def store_orders(old, shop):
 def synchronize(installation):
     installation.run(f"shops sync main --since {datetime.now(UTC) - timedelta(days=1):%F}")
     installation.await_workers()
-
-
-def records(installation, simulator, shop, receiver):
-    """Send the pending webhooks. Return the effects on other systems, the stored events and the reports."""
-    installation.run("webhook-sender --until-idle")
-    return effects(simulator, shop) | {
-        "webhooks": len(receiver.requests),
-        "events": sorted(installation.history()),
-        "movements": installation.movements(),
-        "sales": installation.run(f"report sales --from {day(-1)} --to {day(1)} --output csv").out,
-    }
 
 
 def effects(simulator, shop):

@@ -1,4 +1,4 @@
-"""Upgrade a database whose orders the previous release left unfinished."""
+"""Upgrade a database whose orders an early release left unfinished."""
 
 import psycopg
 import pytest
@@ -6,6 +6,8 @@ import pytest
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import SECOND_RELEASE, STORED_FORMATS, checkout_release
+
+pytestmark = pytest.mark.night
 
 
 def run(program, command):
@@ -19,7 +21,6 @@ def count_events(dsn, event_type):
         return connection.execute("SELECT count(*) FROM events WHERE type = %s", [event_type]).fetchone()[0]
 
 
-@pytest.mark.night
 def test_unfinished_orders_finish_and_are_charged_once(empty_database, simulator, tmp_path):
     """A-0 is killed during its capture, A-1 is on hold, A-2 is backordered, and A-3 has not started."""
     environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}

@@ -37,6 +37,12 @@ def token(keys):
     return links(keys).url("A-1", "owner").rpartition("/")[2]
 
 
+def test_a_link_that_0_3_0_sent_is_still_valid():
+    sent = "QS0xa343efb0b07b993695f8f7338be3a3841326fbf8"
+    assert links(OLD).order_id(sent) == "A-1"
+    assert links(OLD).is_for(sent, "A-1", "owner")
+
+
 @in_each_format
 def test_earlier_links_open_after_a_key_is_added(write):
     both = write([NEW, OLD])
