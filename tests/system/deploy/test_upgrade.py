@@ -301,20 +301,18 @@ def test_an_environment_is_rebuilt_only_if_its_program_fails(tmp_path):
 # An upgrade with work in flight. Every order has two cups, which cost EUR 20.00 together.
 
 INVOICE = {"payment": None, "settled": [{"by": "Invoice", "amount": 2000}]}
-CASH = {"payment": None, "settled": [{"by": "Cash on delivery", "amount": 2000}], "cash_on_delivery": 2000}
 BLOCKED_STEPS = ("label", "deliver", "refund")
 PRINTED = {
     **{order: {} for order in ("CARD", "CARD-CANCELLED", "REFUND-PENDING", "REFUND-PAUSED")},
     **dict.fromkeys(("INVOICE", "INVOICE-CANCELLED"), INVOICE),
-    **dict.fromkeys(("CASH", "CASH-REFUSED"), CASH),
 }
 """The orders whose labels and slips the old release prints, with their ways to pay. The default is a saved card."""
 
 
 def leave_work_in_flight(old, shop):
-    """Return the IDs of the shop's orders: one has shipped, and two are printed, one of them with cash on delivery."""
+    """Return the IDs of the shop's orders: one has shipped, and one is printed."""
     old.run("stock receive MAIN CUP 100 --delivery D-1")
-    sales = [shop.checkout({"CUP": 2}, method=method) for method in ("", "", "cod")]
+    sales = [shop.checkout({"CUP": 2}) for _ in range(2)]
     old.run("shops sync main --since 1h")
     old.server.run_script("systemctl start orderwright.service")
     old.submit(PRINTED)
@@ -324,7 +322,6 @@ def leave_work_in_flight(old, shop):
     old.run("parcels slips --unprinted")
     old.submit({"UNPRINTED": {}})
     old.run(f"parcels shipped REFUND-PENDING REFUND-PAUSED {sales[0]}")
-    old.run("parcels shipped CASH-REFUSED --tracking PORTAL-1 --carrier DHL")
     old.await_event("Captured", "REFUND-PENDING", "REFUND-PAUSED")
     old.await_event("PickAccepted", "UNPRINTED")
 
@@ -348,8 +345,6 @@ def finish_the_work(new, shop, sales):
     new.sql(PAYMENTS, "DELETE FROM delays")
     new.run("payments sync REFUND-PENDING")  # in place of the provider's webhook
     new.run("settings unset paused --reason reviewed")
-    new.run("orders parcel CASH-REFUSED 1 returned")
-    new.run("parcels refund CASH-REFUSED --problem returned --restock")
     cancelled = ["CARD-CANCELLED", "INVOICE-CANCELLED"]
     for order in cancelled:
         new.run(f"orders cancel {order} --reason customer")
@@ -360,7 +355,7 @@ def finish_the_work(new, shop, sales):
     assert sorted(parcel["order_id"] for parcel in new.query("parcels list --to-pull")) == cancelled
     for order in cancelled:
         new.run(f"parcels unpack {order} --parcel 1")
-    new.run(f"parcels shipped CARD INVOICE CASH UNPRINTED NO-LABEL {' '.join(sales[1:])}")
+    new.run(f"parcels shipped CARD INVOICE UNPRINTED NO-LABEL {' '.join(sales[1:])}")
     orders = [*PRINTED, "UNPRINTED", "NO-LABEL", *sales]
     new.await_event("OrderClosed", *orders)
     new.await_event("Refunded", "REFUND-PENDING", "REFUND-PAUSED")
@@ -375,7 +370,7 @@ def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_los
     with sandboxed_shop(server) as shop:
         connect_adapter_and_shop(operator, shop, 'warehouse_service = "manual"')
         sales = leave_work_in_flight(operator, shop)
-        on_paper = ["CARD", "CARD-CANCELLED", "INVOICE", "INVOICE-CANCELLED", "CASH", *sales[1:]]
+        on_paper = ["CARD", "CARD-CANCELLED", "INVOICE", "INVOICE-CANCELLED", *sales[1:]]
         printed = {order: ["label", "slip"] for order in on_paper} | {"UNPRINTED": []}
         assert (current_release(server), operator.printed_documents()) == (OLD, printed)
         side_effects = operator.side_effects()
@@ -385,8 +380,6 @@ def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_los
         assert operator.side_effects() == side_effects
         assert operator.printed_documents() == printed
         assert operator.open_breakers() == ["carrier"]
-        unpaid = {order["order_id"] for order in operator.query("orders list --awaits-payment")}
-        assert unpaid == {"CASH", "CASH-REFUSED", sales[2]}  # the invoices are not marked `paid_later`
 
         orders = finish_the_work(operator, shop, sales)
         payments = operator.sql(PAYMENTS, "SELECT token, operation, amount FROM ledger")
@@ -404,7 +397,7 @@ def test_work_in_flight_finishes_after_the_upgrade_and_no_money_or_goods_are_los
         assert items == [("INVOICE-CANCELLED", "money_owed", 2000)]
         assert operator.query("orders list --awaits-payment") == []
 
-        cups_left = 100 - 2 * (len(orders) - 3)  # two orders were cancelled, and one came back
+        cups_left = 100 - 2 * (len(orders) - 2)  # two orders were cancelled
         [stock] = operator.query("stock show")
         assert (stock["on_hand"], stock["allocated"], stock["backordered"]) == (cups_left, 0, 0)
         await_that(lambda: shop.available("CUP") == cups_left)

@@ -213,11 +213,17 @@ def leave_a_job_of_each_step(old, shop):
         old.await_job(step, step)
         if step == "deliver":
             in_transit = shop.checkout({"CUP": 2}, method="cod")
+            release_cash_hold(old, in_transit)
             await_completed(shop, in_transit)
     old.pause("cancel", "sync")
     old.run("payments sync REFUND-PENDING")
     old.run("orders cancel CANCEL --reason customer")
     return in_transit
+
+
+def release_cash_hold(operator, order):
+    operator.await_event("HoldPlaced", order)  # its label would collect nothing
+    operator.run(f"orders release {order} --name cash-1 --yes")
 
 
 def await_completed(shop, *sales):
@@ -267,8 +273,7 @@ def finish_the_work(new, orders, open_invoice, cash):
     new.await_event("OrderClosed", *CANCELLED)
     new.run("stock receive MAIN LID 2 --delivery D-4")
     new.run("orders release HELD")
-    new.await_event("HoldPlaced", cash)  # its label would collect nothing
-    new.run(f"orders release {cash} --name cash-1 --yes")
+    release_cash_hold(new, cash)
     for order in ("INVOICE", "TRANSFER"):
         new.run(f"orders collect {order} --how elsewhere --amount 20.00")
     new.await_event("Delivered", open_invoice)
@@ -318,7 +323,7 @@ def check_goods(new, shop, sales, shipped):
 def check_labels(new, shipped):
     rows = new.sql(SIMULATOR_LEDGER, "SELECT fulfillment_id, refunded_at IS NOT NULL FROM labels")
     valid = [(f"{order}+1", False) for order in shipped if order != "CASH"]  # its label is from the carrier's portal
-    refunded = [(f"{order}+1", True) for order in ("CASH", "EDITED", "VOID", "STAND-DOWN")]
+    refunded = [(f"{order}+1", True) for order in ("EDITED", "VOID", "STAND-DOWN")]
     assert Counter(rows) == Counter([*valid, *refunded, ("RETURN:return:1", False)])
 
 
