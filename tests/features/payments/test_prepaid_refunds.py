@@ -8,6 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.back_office.payments.commands import SyncPayment
 from orderwright.application.pipeline.dead_letters import DeadLetterManager, Redrive, parse_filter
+from orderwright.application.pipeline.dead_letters.decisions import Operator
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.outside import RefundPayment
@@ -15,7 +16,6 @@ from orderwright.domain.process.accounts.balance import balance, funding
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.values import OrderLine
 from tests.features.recovery.dead_letters import confirm
-from tests.integration.application.pipeline.dead_letters.manager import ADA
 from tests.kit.memory.dead_letters import MemoryDeadLetters
 from tests.kit.orders import eur
 from tests.kit.parameters import slow_after
@@ -189,7 +189,8 @@ def test_a_bulk_retry_skips_a_refund_that_may_repeat_another_unless_it_names_the
         warehouses=(),
         messages=None,
     )
-    redrive = Redrive(source=manager, decide=lambda ids: manager.retry(ids, ADA), wait=lambda _: False)
+    staff = Operator(by="staff", reason="the outage is over")
+    redrive = Redrive(source=manager, decide=lambda ids: manager.retry(ids, staff), wait=lambda _: False)
     tally = redrive.run(parse_filter(terms, now=shop.store.now()), shop.store.now())
     assert (tally.total, tally.done) == (1, retried)
 

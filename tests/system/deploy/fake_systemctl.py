@@ -219,7 +219,7 @@ def main(arguments: list[str]) -> int:
         case "stop" | "restart" | "disable" if verb != "disable" or "--now" in arguments:
             for name in names:
                 (restart if verb == "restart" else stop)(Unit(name))
-        case "enable":
+        case "enable" | "disable":
             pass
         case _:
             sys.exit(f"systemctl: this fake does not support {verb}")
