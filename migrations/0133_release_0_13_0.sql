@@ -60,6 +60,32 @@ ON CONFLICT (name, slot) DO UPDATE SET version = excluded.version;
 
 ALTER TABLE checkpoints DROP COLUMN refill_to;
 
+-- The checks of `doctor` are named by their titles. A stored alert follows, so that it is neither resolved nor sent again.
+UPDATE watch_notes SET notes = jsonb_set(notes, '{known}', (
+    SELECT jsonb_object_agg(coalesce(titles ->> name, name), alert)
+    FROM jsonb_each(notes -> 'known') AS known (name, alert), CAST('{
+        "append-only": "append-only events",
+        "breakers": "circuit breakers",
+        "dead messages": "unreadable messages",
+        "discarded letters": "discarded dead letters",
+        "etcd epochs": "etcd fencing tokens",
+        "held money": "open authorizations",
+        "hints": "incoming webhooks",
+        "oldest run": "oldest job",
+        "order rows": "order read model",
+        "orphans": "orphaned jobs",
+        "parcels under way": "parcels in transit",
+        "planning": "stock allocation",
+        "promises": "guarantees",
+        "provider events": "payment provider events",
+        "sent anyway": "shipped after cancellation",
+        "sent, not paid": "shipped, not paid",
+        "shortfalls": "payment shortfalls",
+        "stopped": "running processes",
+        "work": "jobs"
+    }' AS jsonb) AS titles))
+WHERE notes -> 'known' <> '{}';
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
 
