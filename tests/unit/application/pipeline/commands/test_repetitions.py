@@ -271,3 +271,39 @@ def test_a_repeated_short_pick_without_a_parcel_does_not_apply_to_the_next_parce
     assert outcome(shop, replace(report, confirm=True)) == "applied"
     assert [warehouse for warehouse, _ in shop.parcels()] == ["south"]
     assert outcome(shop, report) == DOUBT
+
+
+INSTALLMENT = c.CollectPayment("o1", how="elsewhere", amount=1000)
+ADD_POT = c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=1000)], paid_by="Cash")
+
+
+def returning(shop):
+    delivered(shop)
+    shop.do(RETURN)
+
+
+@pytest.mark.parametrize("states_it_first", [True, False])
+@pytest.mark.parametrize(
+    ("prepare", "command", "detail"),
+    [
+        (shipped_on_invoice, INSTALLMENT, {"bank_reference": "R-1"}),
+        (delivered, RESHIP, {"parcel": 1}),
+        (delivered, RESHIP, {"address": ADDRESS}),
+        (delivered, c.CreateReturn("o1", lines={1: 1}), {"warehouse": "north"}),
+        (returning, c.ReceiveReturn("o1", number=1, lines={1: 1}, restock=True), {"warehouse": "north"}),
+        (picking, ADD_POT, {"notify": False}),
+        (picking, ADD_POT, {"add": [c.NewLine(sku="pot", quantity=1, amount=1000, name="Teapot")]}),
+    ],
+)
+def test_a_request_that_adds_or_omits_a_detail_may_be_a_repetition(shop, prepare, command, detail, states_it_first):
+    prepare(shop)
+    detailed = replace(command, **detail)
+    first, second = (detailed, command) if states_it_first else (command, detailed)
+    assert [outcome(shop, first, key="k"), outcome(shop, second)] == ["applied", DOUBT]
+    with pytest.raises(c.KeyConflict):
+        shop.handler.execute(second, actor="staff", key="k")
+
+
+def test_equal_installments_with_other_bank_references_need_no_confirmation(shop):
+    shipped_on_invoice(shop)
+    assert {outcome(shop, replace(INSTALLMENT, bank_reference=text)) for text in ("R-1", "R-2")} == {"applied"}
