@@ -57,7 +57,7 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
     key = sha256(json.encode([context.actor, operation.name, request.parameters, context.key])).digest()
     fingerprint = _fingerprint(context, request.body)
     first_fingerprint, first_result = store.claim(key, fingerprint)
-    if first_fingerprint != fingerprint and not _is_other_spelling(operation, context, arguments, first_result):
+    if first_fingerprint != fingerprint and not _is_duplicate_command(operation, context, arguments, first_result):
         raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
     if first_result is not None:
         result = json.decode(first_result, type=operation.result_type)
@@ -73,21 +73,20 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
     return result
 
 
-def _is_other_spelling(
+def _is_duplicate_command(
     operation: Operation, context: Context, arguments: Mapping[str, Any], first_result: bytes | None
 ) -> bool:
-    """Return whether the handler recognizes an order's command as the first one, although the bodies differ."""
-    if not (first_result and operation.result_type is CommandResponse and "order_id" in arguments):
+    """Ask the handler, in a dry run, whether another body describes the first request, as with reordered lines."""
+    is_order_command = operation.result_type is CommandResponse and "order_id" in arguments
+    if not is_order_command or first_result is None:
         return False
     try:
         result = operation.function(context, **{**arguments, "dry_run": True})
     except CommandRefused:
         return False
-    has_new_notice = result.notice not in {
-        "",
-        json.decode(first_result, type=CommandResponse).notice,
-    }  # as about another note
-    return result.status is Status.DUPLICATE and not (result.uncompared or has_new_notice)
+    # The caller gets the first result, which would hide a new notice, such as that another note was not stored.
+    first_notice = json.decode(first_result, type=CommandResponse).notice
+    return result.status is Status.DUPLICATE and not result.uncompared and result.notice in {"", first_notice}
 
 
 def _has_status(result: object, status: Status) -> bool:
