@@ -15,6 +15,7 @@ from orderwright.application.pipeline.ports.store import AppendRequest, Meta
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.payment import RefundedExternally
 from orderwright.domain.personal import CustomerIdentity, Person
+from tests.kit.shop.bundles import sets
 from tests.kit.shop.shop import Shop
 
 ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", postal_code="0150", country="NO")
@@ -307,3 +308,21 @@ def test_a_request_that_adds_or_omits_a_detail_may_be_a_repetition(shop, prepare
 def test_equal_installments_with_other_bank_references_need_no_confirmation(shop):
     shipped_on_invoice(shop)
     assert {outcome(shop, replace(INSTALLMENT, bank_reference=text)) for text in ("R-1", "R-2")} == {"applied"}
+
+
+@pytest.mark.parametrize("kind", [c.RefundOrder, c.CreateReturn])
+def test_the_components_of_a_bundle_repeat_a_request_for_the_bundle(shop, kind):
+    shop.define_tea_set()
+    shop.order(sets(2))
+    shop.ship()
+    [bundle] = shop.view("o1").placed.bundles
+    components = kind("o1", lines={units.line: units.quantity for units in bundle.units(1)})
+    assert outcome(shop, kind("o1", lines={1: 1}), key="k") == "applied"
+    assert [outcome(shop, components), outcome(shop, components, key="k")] == [DOUBT, "duplicate"]
+
+
+def test_a_write_off_repeats_the_receipt_of_only_damaged_units(shop):
+    returning(shop)
+    good = c.ReceiveReturn("o1", number=1, lines={1: 1}, restock=True)
+    commands = (replace(good, damaged={1: 1}), replace(good, restock=False), good)
+    assert [outcome(shop, command) for command in commands] == ["applied", DOUBT, "applied"]
