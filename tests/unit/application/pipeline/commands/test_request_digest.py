@@ -61,6 +61,7 @@ def test_every_command_declares_its_personal_texts_and_ignores_only_precondition
             c.CompleteStep("o1", name="a", data={"x": 5, "y": 1}),
             c.CompleteStep("o1", name="a", data={"y": 1, "x": 5.0}),
         ),
+        (c.ShipParcel("o1", carrier="DHL"), c.ShipParcel("o1", parcel=1, carrier="dhl")),
         (c.CompleteStep("o1", name="a"), c.CompleteStep("o1", name="a", data={})),
         (c.HoldOrder("o1", until=DEADLINE), c.HoldOrder("o1", until=DEADLINE.astimezone(timezone(timedelta(hours=2))))),
     ],
