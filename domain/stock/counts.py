@@ -19,6 +19,7 @@ from orderwright.domain.stock.events import (
     StockAdjusted,
     StockCounted,
     StockEvent,
+    StockReceived,
     StockTransferred,
     movements,
 )
@@ -32,11 +33,15 @@ _Correction = StockTransferred | StockAdjusted
 
 
 class Comparison(Struct, frozen=True, kw_only=True):
-    """`recorded` was on hand at the time of the count. `since` holds the later movements by kind."""
+    """`recorded` was on hand at the time of the count. `since` holds the later movements by kind.
+
+    `arrived` is the ID of a transfer whose units were added after the count, if there is one.
+    """
 
     recorded: int
     difference: int
     since: Counter[str]
+    arrived: str = ""
 
     def on_hand(self) -> int:
         """Return the quantity on hand once the difference is booked."""
@@ -92,12 +97,15 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     Raises `CommandRefused` if there is a later count, or if more units have left since than were counted.
     """
     since = Counter[str]()
+    arrived = ""
     for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
             raise CommandRefused(Text("a later count, of ", event.counted_at, ", is already recorded"), field="at")
         if happened_at(event, recorded_at) <= at:
             continue
         since.update(movements(event))
+        if isinstance(event, StockReceived | StockTransferred) and movements(event)["transferred"] > 0:
+            arrived = event.delivery
         if isinstance(event, StockCounted):  # an earlier count was entered late, so its difference precedes `at`
             since["adjusted"] -= event.difference
     if counted + since.total() < 0:
@@ -106,7 +114,7 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
             field="quantity",
         )
     recorded = on_hand - since.total()
-    return Comparison(recorded=recorded, difference=counted - recorded, since=since)
+    return Comparison(recorded=recorded, difference=counted - recorded, since=since, arrived=arrived)
 
 
 def _without_transfer_corrections(recent: Iterable[tuple[StockEvent, datetime]]) -> list[tuple[StockEvent, datetime]]:

@@ -17,6 +17,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.shipping.printouts import is_on_paper
 from orderwright.domain.stock.counts import Comparison, compare, happened_at
+from orderwright.domain.stock.transfers import count_notice
 from orderwright.domain.streams import fulfillment_stream, require_order_id, split_fulfillment_id
 from orderwright.domain.text import Text, product
 from orderwright.domain.values import by_sku
@@ -133,6 +134,11 @@ class CountHistory:
         )
         adjust = stocks.Adjust(quantity=comparison.difference, reason=REASON, by=context.actor, at=context.now)
         remarks = [] if context.stock.version(stream) else ["the SKU is new at this warehouse"]
+        changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
+        if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
+            request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
+            changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
+            remarks.append(count_notice(count.sku, count.warehouse))
         shipped = 0
         receipts = []
         if not count.is_dated():
@@ -143,7 +149,7 @@ class CountHistory:
             shipped = sum(event.quantity for event in moved if isinstance(event, stocks.StockShipped))
             receipts = [event.quantity for event in moved if isinstance(event, stocks.StockReceived)]
         plan = StockPlan(
-            changes=[(stream, adjust), (stream, stocks.Record(event=counted))],
+            changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *remarks]),
             doubt=comparison.doubt(
                 on_pick_list=self._units_on_pick_list(count, at, comparison),
@@ -174,10 +180,12 @@ class CountHistory:
         rows = self._recent.get(count.stream(), ())
         return [row for row in rows if row.version <= version and row.recorded_at >= since]
 
+    def _later_shipments(self, count: CountStock) -> list[stocks.StockShipped]:
+        return [row.event for row in self._events(count, self._at(count)) if isinstance(row.event, stocks.StockShipped)]
+
     def _parcel_ids(self, count: CountStock) -> set[str]:
         """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""
-        events = [row.event for row in self._events(count, self._at(count))]
-        shipped = {event.fulfillment_id for event in events if isinstance(event, stocks.StockShipped)}
+        shipped = {event.fulfillment_id for event in self._later_shipments(count)}
         return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
 
     def _parcel_at(self, name: str, at: datetime) -> fulfillments.Fulfillment:
@@ -203,17 +211,18 @@ class CountHistory:
     def _units_on_pick_list(self, count: CountStock, at: datetime, comparison: Comparison) -> int:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
-        A count that includes the picked units can lack only the boxes that a warehouse service has yet to report. If the
-        service reports times, those correct the count. That is too late for an order that loses its units meanwhile.
+        A count that includes the picked units can still lack a warehouse service's box, unless its departure time
+        corrects the count. No parcel is exempt if an order would lose its units, because the order may cancel them.
         """
         stock = self._context.stock[count.stream()]
+        is_trusted = count.packed_included and comparison.on_hand() >= stock.allocated
         reports_times = self._context.policy.setup_of(count.warehouse).reports_times
-        is_corrected_by_reports = reports_times and comparison.on_hand() >= stock.allocated
+        has_times = reports_times and all(event.at for event in self._later_shipments(count))
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
-            if count.packed_included and (is_corrected_by_reports or not parcel.pick):
+            if is_trusted and (has_times or not parcel.pick):
                 continue
             is_held_box = not parcel.stood_down and (parcel.packed or is_on_paper(parcel))
             if (parcel.picking or is_held_box) and not parcel.has_left():

@@ -8,6 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.pipeline.commands.result import ConfirmationRequired
 from orderwright.domain.process import Policy
+from tests.kit.shop.box_service import BoxService
 from tests.kit.shop.shop import Shop
 
 
@@ -61,6 +62,21 @@ def test_a_count_that_includes_the_picked_units_is_questioned_neither_now_nor_at
     count(store, 9, packed_included=True)
     store.ship()
     assert (store.stock().on_hand, store.stock_checks(), store.items()) == (6, [], [])
+
+
+def test_a_count_that_takes_units_from_an_order_may_lack_a_parcel_that_has_left(store):
+    store.order({"sku": "cup", "name": "Cup", "quantity": 7, "amount": 1000}, order_id="o2")
+    assert "10 units on the pick list" in refusal(store, 7, packed_included=True)
+
+
+def test_a_loss_may_be_a_box_that_was_reported_without_a_time_since_the_count():
+    with closing(Shop()) as shop:
+        shop.fill(cup=10, pot=1)
+        service = BoxService(shop)
+        shop.submit()
+        at = now(shop)
+        service.ship({"cup": 2})
+        assert "on the pick list" in refusal(shop, 8, at=at, packed_included=True)
 
 
 def test_the_pick_list_may_explain_a_part_of_a_larger_loss(store):

@@ -165,6 +165,16 @@ def test_counts_that_found_nothing_new_lead_to_no_stock_check(sent):
     assert levels(sent) == (11, 11, 0, 0)
 
 
+@pytest.mark.parametrize(("counted", "checks"), [(0, []), (1, ["south"])])
+def test_a_count_that_is_entered_after_the_receipt_asks_for_another_if_it_found_units(sent, counted, checks):
+    command = c.CountStock("south", "cup", counted, at=sent.store.now(), confirm=counted > 0)
+    sent.work()
+    receive(sent, "south", 10)
+    assert [sent.do(command, key="k").status for _ in range(2)] == ["applied", "duplicate"]
+    assert levels(sent) == (10, 10 + counted, 0, 0)
+    sent.checks = checks
+
+
 @pytest.mark.parametrize(("counted", "turns_up"), [(9, False), (11, False), (9, True), (11, True)])
 def test_a_count_applies_although_a_transfer_was_written_off_since(sent, counted, turns_up):
     at = sent.store.now()
