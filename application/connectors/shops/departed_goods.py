@@ -291,8 +291,8 @@ def _is_already_omitted(draft: Draft, sku: str, corrections: stocks.Corrections,
     """Return whether the recorded stock stems from a count or an opening stock after the goods had left."""
     context = draft.context
     placed = draft.view.placed
-    if corrections.include(period):
-        return True
+    if corrections.counted_at and corrections.counted_at >= period.earliest:
+        return corrections.include(period)
     if corrections.is_opened_since(period.earliest):
         # The connector adds the units of imported, unshipped orders to WooCommerce's quantity.
         return placed.shop.lower() != "woocommerce" or not corrections.is_opened_since(placed.placed_at)

@@ -91,7 +91,8 @@ class _FinishReturn(OrderCommand):
                 note="",
                 at=context.now,
             )
-            changes = _allow_for_counts(restocking.receive(view, receipt, context), self.restocked_at, context)
+            period = Period(earliest=self.restocked_at, latest=self.restocked_at, may_be_adjusted=True)
+            changes = _allow_for_counts(restocking.receive(view, receipt, context), period, context)
             view = after(view, changes)
         if view.returns.require(self.number).outstanding():
             return changes
@@ -112,13 +113,19 @@ class _RestockParcel(ResolveParcel):
     restocked_at: datetime
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return _allow_for_counts(super().decide(view, context), self.restocked_at, context)
+        period = Period(earliest=self.restocked_at, may_be_adjusted=True)  # the parcel may have arrived only later
+        return _allow_for_counts(super().decide(view, context), period, context)
 
 
-def _allow_for_counts(changes: Changes, restocked_at: datetime, context: CommandContext) -> Changes:
-    """Let the stock decide whether it already includes the receipts among the changes."""
-    period = Period(earliest=restocked_at, latest=restocked_at, may_be_adjusted=True)
+def _allow_for_counts(changes: Changes, period: Period, context: CommandContext) -> Changes:
+    """Let the stock decide whether it already includes the receipts among the changes.
+
+    Raises `CommandRefused` if staff may have added the units, because the shop could then sell them twice.
+    """
     receipts = [(stream, event) for stream, events in changes for event in events if isinstance(event, StockReceived)]
     for stream, receipt in receipts:
+        corrections = context.stock[stream].corrections
+        if corrections.may_include(receipt.quantity, period) and not corrections.include(period):
+            raise CommandRefused("a count or an adjustment may already include the units")
         changes += on_stock(context, stream, AllowForCount(quantity=receipt.quantity, period=period, at=receipt.at))
     return changes

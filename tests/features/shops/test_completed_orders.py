@@ -155,6 +155,42 @@ def test_goods_that_a_correction_since_the_completion_may_include_are_deducted_w
     assert (on_hand(shop), [item.key for item in shop.items()]) == (16, ["count-north+CUP"])
 
 
+def test_a_first_count_after_the_completion_may_include_the_goods(connect_in_memory):
+    shop = open_shop(connect_in_memory, follow_stock=False)
+    shop.fake.add_product("JUG", stock=9)
+    order = complete(shop, {"JUG": 2})
+    shop.advance(60)
+    shop.pipeline.client.execute(CountStock("north", "JUG", 9))
+    shop.execute(ConfirmGoodsLeft, order)
+    assert (on_hand(shop, "JUG"), [item.key for item in shop.items()]) == (7, ["count-north+JUG"])
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_return_at_the_counter_waits_for_a_count_if_staff_may_have_added_it(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    sale = shop.fake.sell_at_counter({"CUP": 5})
+    shop.settle()
+    shop.fake.return_at_counter(sale, {"CUP": 2})
+    shop.advance(60)
+    shop.pipeline.client.execute(AdjustStock("north", "CUP", 2, reason="returned in the store"))
+    shop.settle()
+    assert (on_hand(shop), shop.fake.available("CUP")) == (17, 17)
+    assert "Record a stock count" in shop.problems(sale)[0]
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_sale_that_staff_may_have_written_off_takes_no_units_from_an_order(connect_in_memory):
+    shop = open_shop(connect_in_memory)
+    order = shop.fake.checkout({"CUP": 15})
+    shop.settle()
+    sale = shop.fake.sell_at_counter({"CUP": 5})
+    shop.advance(60)
+    shop.pipeline.client.execute(AdjustStock("north", "CUP", -5, reason="sold in the store"))
+    shop.settle()
+    assert (on_hand(shop), shop.problems(order)) == (15, [])
+    assert "Record a stock count" in shop.problems(sale)[0]
+
+
 @only_woocommerce
 def test_a_sale_beyond_the_recorded_stock_asks_for_a_count(connect_in_memory):
     shop = open_shop(connect_in_memory)

@@ -152,19 +152,17 @@ def test_a_restock_is_not_trusted_if_it_can_be_the_original_or_its_replacement(c
 
 
 @pytest.mark.parametrize(
-    ("correction", "available", "problems"),
-    [(c.CountStock("north", "CUP", 19, confirm=True), 19, 0), (c.AdjustStock("north", "CUP", 1, reason="back"), 20, 1)],
+    ("correction", "problems"),
+    [(c.CountStock("north", "CUP", 19, confirm=True), 0), (c.AdjustStock("north", "CUP", 1, reason="back"), 1)],
 )
-def test_a_restock_adds_nothing_after_a_count_and_asks_for_one_after_an_adjustment(
-    connect_in_memory, correction, available, problems
-):
+def test_a_restock_adds_nothing_after_a_count_and_waits_after_an_adjustment(connect_in_memory, correction, problems):
     shop = connect_in_memory(settings=STAFF, publish_stock=True, follow_stock=True)
     order = delivered(shop, {"CUP": 2})
     shop.fake.refund(order, {"CUP": 1})
     shop.advance(60)
     shop.pipeline.client.execute(correction)
     shop.settle()
-    assert (shop.problems(order), len(shop.problems()), shop.fake.available("CUP")) == ([], problems, available)
+    assert (len(shop.problems()), shop.fake.available("CUP")) == (problems, 19)
 
 
 def test_two_refunds_complete_one_return(connect_in_memory):
@@ -226,6 +224,24 @@ def test_a_returned_parcel_that_the_shop_refunds_and_restocks_comes_back_into_st
     shop.fake.refund(order, {"CUP": 2})
     shop.settle()
     assert len(shop.problems()) == (0 if follow_stock else 1)
+    shop.follow_advice(order, true={"goods_are_back"})
+    shop.settle()
+    assert (shop.problems(), shop.fake.available("CUP")) == ([], 20)
+
+
+def test_a_count_after_the_restock_may_lack_a_parcel_that_came_back_later(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, publish_stock=True, follow_stock=True)
+    order = shop.fake.checkout({"CUP": 2})
+    shop.settle()
+    shop.execute(c.ShipParcel, order, parcel=1, tracking="T1")
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="lost")
+    shop.fake.refund(order, {"CUP": 2})
+    shop.settle()
+    shop.advance(60)
+    shop.pipeline.client.execute(c.CountStock("north", "CUP", 18))
+    shop.execute(c.RecordDelivery, order, parcel=1, outcome="returned", correct=True)
+    shop.advance(86_400)
+    shop.settle()
     shop.follow_advice(order, true={"goods_are_back"})
     shop.settle()
     assert (shop.problems(), shop.fake.available("CUP")) == ([], 20)
