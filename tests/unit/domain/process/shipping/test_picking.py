@@ -104,7 +104,8 @@ def test_partial_shipment_moves_the_remaining_allocation_to_a_new_parcel() -> No
 def test_short_pick_writes_off_unallocated_stock() -> None:
     shop = run_until_picking(shop_with_order("person", cups=9))
     shop.report("o1", 1, short_picks.record_short_pick, missing=[CUP])
-    assert shop.stock(CUPS_NORTH) == stocks.Stock(on_hand=2, allocated=2, allocations={"o1+1": 2})
+    stock = shop.stock(CUPS_NORTH)
+    assert (stock.on_hand, stock.allocated, stock.allocations) == (2, 2, {"o1+1": 2})
     shop.run_until_idle()
     assert [backorder.units.quantity for backorder in shop.views["o1"].order.backorders] == [1]
 
