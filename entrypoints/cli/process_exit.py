@@ -18,10 +18,11 @@ def limit_exit_wait() -> None:
     """Limit Python's wait for threads to `EXIT_WAIT_S` from now. Call this when the process is about to exit."""
     if not _awaited_thread_names():
         return
+    previous_handler = signal.signal(signal.SIGALRM, _interrupt_wait)
     # The last exit handlers run first, so the shop's handlers have no time limit and report their errors.
+    atexit.register(signal.signal, signal.SIGALRM, previous_handler or signal.SIG_DFL)
     atexit.register(signal.setitimer, signal.ITIMER_REAL, 0)
     atexit.register(setattr, sys, "unraisablehook", sys.unraisablehook)
-    signal.signal(signal.SIGALRM, _interrupt_wait)
     signal.setitimer(signal.ITIMER_REAL, EXIT_WAIT_S)
 
 

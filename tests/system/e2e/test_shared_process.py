@@ -56,6 +56,10 @@ SLOW_EXIT_HANDLER = """
 threading.Thread(target=threading.main_thread().join, daemon=False).start()
 atexit.register(threading.Event().wait, 3 * process_exit.EXIT_WAIT_S)
 """
+OWN_ALARM = """
+signal.signal(signal.SIGALRM, lambda *_: print("own alarm"))
+atexit.register(signal.raise_signal, signal.SIGALRM)
+"""
 SOCKET_TIMEOUT = """
 socket.setdefaulttimeout(1e-6)
 atexit.register(lambda: print("default timeout", socket.getdefaulttimeout()))
@@ -148,6 +152,12 @@ def test_the_wait_for_threads_does_not_limit_an_exit_handler(shop):
     assert result.code == 0
     assert "still running" not in result.err
     assert result.out.count(HANDLER_OUTPUT) == 1
+
+
+def test_an_exit_handler_gets_the_alarm_handler_of_the_shop(shop):
+    result = shop(TIMER + OWN_ALARM).call("replay", "--changed")
+    assert (result.code, result.err.count("still running")) == (0, 1)
+    assert "own alarm" in result.out
 
 
 def test_ctrl_c_interrupts_a_replay_despite_a_default_socket_timeout(shop):
