@@ -1,11 +1,14 @@
 """An outdated read model stays in use until its replay, and a reset one keeps the processes from starting."""
 
 import pytest
+from typer.testing import CliRunner
 
 from orderwright.application.pipeline.settings.loader import load
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_scanner
 from orderwright.entrypoints.bootstrap.projections import Projections
+from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.projections import READ_MODELS
 from orderwright.infrastructure.postgres.read_model_versions import VERSIONS, outdated
@@ -14,6 +17,7 @@ from tests.kit.orders import an_order
 from tests.kit.postgres.projections import catch_up, damaged_events, execute
 from tests.kit.program import Program
 
+FAIL_REPLAY = "ALTER TABLE order_summary_v1 ADD CHECK (current_setting('missing') = '') NOT VALID"
 RESET = "TRUNCATE order_summary_v1; UPDATE projection_versions SET version = 0 WHERE name = 'order_summary'"
 COUNTRIES = "SELECT order_id, country FROM order_summary_v1 ORDER BY 1"
 
@@ -59,6 +63,26 @@ def test_a_damaged_order_follows_the_replay_after_its_repair(projections, databa
     assert execute(database, COUNTRIES) == [("o1", "GB"), ("o2", "GB")]
 
 
+def test_an_outdated_read_model_raises_an_alert_until_its_replay(projections, database, monkeypatch, tmp_path):
+    raise_version(monkeypatch)
+    settings, _ = load({"database_url": database, "data_dir": tmp_path}, environment={})
+    with Runtime(settings) as runtime:
+        scanner = health_scanner(runtime)
+        assert "outdated" in scanner.scan().alerts["projection order_summary"].why
+        projections.replay_outdated()
+        assert "outdated" not in str(scanner.scan().alerts)
+
+
+@pytest.mark.usefixtures("projections")
+def test_a_new_custom_projection_gets_its_tables_although_the_replay_fails(database, monkeypatch):
+    raise_version(monkeypatch)
+    execute(database, FAIL_REPLAY)
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_PROJECTIONS": "examples.daily_revenue:DailyRevenue"}
+    result = CliRunner().invoke(app, ["migrate", "up"], env=environment)
+    assert (result.exit_code, "order_summary is outdated" in result.output) == (1, True), result.output
+    assert "created the tables of daily_revenue" in result.output
+
+
 def test_a_new_installation_is_not_outdated(empty_database, monkeypatch):
     raise_version(monkeypatch)
     migrate.up(empty_database)
@@ -67,7 +91,7 @@ def test_a_new_installation_is_not_outdated(empty_database, monkeypatch):
 
 @pytest.mark.usefixtures("projections")
 def test_nothing_starts_while_the_replay_of_a_reset_read_model_fails(database, tmp_path):
-    execute(database, f"{RESET}; ALTER TABLE order_summary_v1 ADD CHECK (current_setting('missing') = '')")
+    execute(database, f"{RESET}; {FAIL_REPLAY}")
     program = Program(tmp_path, {"DATABASE_URL": database})
     result = program.call("migrate", "up", "--no-refill")
     assert (result.code, "order_summary is outdated" in result.err) == (1, True)
