@@ -174,7 +174,7 @@ handle_failure() {
     reverted) state="The old release still accepts the database, and the services run as before." ;;
     stopped) state="Orderwright is stopped, and the old release cannot start." ;;
     switched) state="The database is migrated, but the new release may not be running." ;;
-    started) state="The new release is in use, but the lists of orders may be unavailable." ;;
+    started) state="The new release is in use, but its read models may be outdated." ;;
     esac
     case $stage in
     reverted | started) rm --force "$stopped_units" ;;
