@@ -23,8 +23,8 @@ def outdated(source: ConnectionSource) -> list[str]:
 
 
 def reset_names(connection: Connection) -> list[str]:
-    if connection.execute("SELECT to_regclass('projection_versions')").fetchone() == (None,):
-        return []  # the schema check reports the missing table
+    if connection.execute(_SQL["is_readable"]).fetchone() != (True,):
+        return []  # the schema check reports a missing table, or one that an administrator owns
     return [name for name, version in connection.execute(_SQL["live_versions"]) if version == RESET]
 
 
