@@ -12,6 +12,7 @@ from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from tests.faults.breakers.installation import CALL_THREADS, SERVICES, Installation
 
 SEEDS = int(os.environ.get("ORDERWRIGHT_TEST_BREAKER_SEEDS", "30"))
+COMMIT_SEEDS = {1, 3, 4, 5}  # each service in a quiet shop, and one in a busy shop, which takes five times as long
 PROBE_INTERVAL_S = 18  # `breaker_open_cap_s` with the largest jitter
 PROCESSING_S = 3  # the steps before the service, and the workers' polling
 SERVER_ERRORS = [Transient("status 503"), OutcomeUnknown("timed out"), ConnectionError("reset")]
@@ -84,7 +85,9 @@ def flaky_service(shop, every_s):
 EPISODES = [failing_orders_first, failing_orders_among_good_ones, slow_service, outage, flaky_service]
 
 
-@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(n, marks=pytest.mark.night) for n in range(6, SEEDS))])
+@pytest.mark.parametrize(
+    "seed", [pytest.param(n, marks=() if n in COMMIT_SEEDS else pytest.mark.night) for n in range(SEEDS)]
+)
 def test_good_orders_are_served_and_only_failing_orders_become_dead_letters(seed):
     rng = Random(seed)
     shop = Installation(list(SERVICES)[seed % 3], rng)

@@ -22,6 +22,8 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     if not item.nodeid.startswith(QUICK_TESTS) or item.nodeid.startswith(SHOP_TESTS):
         item.add_marker("slow")
+    if item.get_closest_marker("further_cases_at_night") and any(item.callspec.indices.values()):
+        item.add_marker("night")
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -224,6 +224,7 @@ def test_sentry_gets_the_exception_of_a_step_with_the_order_and_the_step(project
     assert "customer@example.com" not in result.err
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(("schema", "own_table"), [("public", "wishlists"), ("orderwright", "events")])
 def test_autogenerate_drops_only_the_applications_own_table(
     project, alembic, empty_database, tmp_path, schema, own_table

@@ -62,6 +62,7 @@ def gunicorn(program, worker, *, workers, producer_url=""):
         sys.stderr.write(log.read_text())
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("worker", ["sync", "gevent", "gevent-patched-first"])
 @pytest.mark.parametrize("transport", ["database", "pgmq", "rabbitmq"])
 def test_preloaded_clients_answer_concurrent_requests(program, request, worker, transport):

@@ -173,8 +173,11 @@ def assert_our_lines_are_unchanged(log):
 
 @pytest.mark.parametrize(
     ("name", "at_import"),
-    [(name, True) for name in SETUPS]
-    + [pytest.param(name, False, marks=() if name in EVERY_COMMIT else pytest.mark.night) for name in SETUPS],
+    [
+        pytest.param(name, at_import, marks=() if name in EVERY_COMMIT else pytest.mark.night)
+        for name in SETUPS
+        for at_import in (True, False)
+    ],
 )
 def test_each_line_appears_once_and_only_sentry_gets_the_message(program, client, name, at_import):
     setup = sentry_setup() + dedent(SETUPS[name])

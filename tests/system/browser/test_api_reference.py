@@ -1,5 +1,6 @@
 """The browsable API reference, in a browser that can reach only this machine."""
 
+import pytest
 from selenium.webdriver.common.by import By
 
 from tests.kit.waiting import await_that
@@ -16,6 +17,7 @@ def enabled_field(browser, selector):
     return browser.find_element(By.CSS_SELECTOR, selector)
 
 
+@pytest.mark.night
 def test_the_reference_shows_operations_and_webhooks_and_sends_a_request(browser, database):
     with api_server(database) as api:
         user = DashboardDriver(browser, f"{api.url}/api/v1/docs#/Orders/get_order")

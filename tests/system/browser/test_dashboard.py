@@ -82,6 +82,7 @@ def test_operator_finds_and_retries_a_stuck_order(shop: DashboardServer, user: D
     assert retried == ("web",)
 
 
+@pytest.mark.night
 def test_bulk_retry_can_be_stopped_and_restarted(shop: DashboardServer, user: DashboardDriver) -> None:
     def count_dead_letters(state: str) -> int:
         [(count,)] = shop.rows("SELECT count(*) FROM dead_letters WHERE step = 'authorize' AND state = %s", state)
@@ -168,6 +169,7 @@ def test_administer_role_sees_users_and_runs_bulk_actions(
     assert shop.rows("SELECT state FROM dead_letters WHERE order_id = 'LOST'") == [("discarded",)]
 
 
+@pytest.mark.night
 def test_release_and_hold_work_with_the_keyboard_only(shop: DashboardServer, user: DashboardDriver) -> None:
     shop.process_orders("HELD", behavior={"review_share": 1.0})
     user.start()
@@ -209,6 +211,7 @@ def phone(browser: Chrome) -> Iterator[None]:
     browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
 
 
+@pytest.mark.night
 def test_no_page_scrolls_horizontally_on_a_phone(phone: None, every_page: list[str], user: DashboardDriver) -> None:
     violations = {}
     for path in every_page:
@@ -254,6 +257,7 @@ def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, u
     assert [shop.rows(query, order_id) for order_id in ("P-1", "P-2")] == [[(2, 0)], [(0, 1)]]
 
 
+@pytest.mark.night
 def test_text_contrast_is_sufficient_in_both_color_schemes(every_page: list[str], user: DashboardDriver) -> None:
     violations = {}
     for path in every_page:

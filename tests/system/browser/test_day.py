@@ -35,6 +35,7 @@ SHIPPING_SUBJECT = "Your parcel is on its way"
 CUSTOMER = 'Exämple <i>"Bûyer"</i>'
 
 
+@pytest.mark.night
 @pytest.mark.parametrize("count", [50, pytest.param(300, marks=pytest.mark.night)])
 def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention(browser, database, tmp_path, count):
     order_ids = list(ORDERED)[:count]

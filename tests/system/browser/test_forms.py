@@ -32,6 +32,7 @@ def confirm_contents(user):
     user.click_button("Review")
 
 
+@pytest.mark.further_cases_at_night
 def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     order_id, before = f"HURRY-{javascript}", shop.on_hand("TEA")
     shop.process_orders(order_id, **TWO_TEAS)
@@ -95,6 +96,7 @@ def test_stock_is_received_and_adjusted(shop, user):
     assert shop.on_hand("NAIL") == 997
 
 
+@pytest.mark.night
 def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     shop.process_orders("GIFT", settled=[{"by": "gift card", "amount": 2000}], **TWO_TEAS)
     open_form(user, "GIFT", "Cancel order or items")
@@ -111,6 +113,7 @@ def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     assert "GIFT" not in user.text()
 
 
+@pytest.mark.night
 def test_redirected_parcel_is_lost_and_dismissed_without_a_refund(shop, user):
     shop.process_orders("MOVED")
     open_form(user, "MOVED", "Change address")
@@ -212,6 +215,7 @@ def test_filtered_parcels_are_selected_and_shipped_with_one_confirmation(shop, u
     assert [shop.ledger("captures", order_id) for order_id in ("BATCH-1", "BATCH-2")] == [[500], [500]]
 
 
+@pytest.mark.night
 def test_a_reload_keeps_the_review_and_back_after_its_confirmation_shows_the_form(shop, user):
     shop.process_orders("BACK-1", **TWO_TEAS)
     open_form(user, "BACK-1", "Cancel order or items")

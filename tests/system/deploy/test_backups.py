@@ -89,6 +89,7 @@ def server(tmp_path):
         yield server
 
 
+@pytest.mark.night
 def test_a_restore_marks_the_installations_in_every_database_and_schema(server):
     table = "installation (single_row, events_oid) AS VALUES (true, 7::oid)"
     connect = """\\connect "dbname='shop\\'s = staging'"\n"""

@@ -33,6 +33,7 @@ def sandbox(tmp_path):
         yield sandbox
 
 
+@pytest.mark.night
 def test_a_unit_that_keeps_failing_emails_its_journal_once(sandbox):
     sandbox.write(SETTINGS_FILE, f'time_zone = "unterminated\n{SETTINGS}')
     for _ in range(2):
@@ -43,6 +44,7 @@ def test_a_unit_that_keeps_failing_emails_its_journal_once(sandbox):
     assert f"settings file {SETTINGS_FILE}" in message.get_content()
 
 
+@pytest.mark.night
 def test_the_new_release_emails_a_failed_upgrade_because_the_current_one_may_be_too_old(sandbox):
     sandbox.run_script("""
         readlink /opt/orderwright/current >/run/orderwright-upgrade.release

@@ -54,6 +54,7 @@ def server(tmp_path):
         yield sandbox
 
 
+@pytest.mark.night
 @pytest.mark.parametrize(
     "units",
     ["orderwright.service", pytest.param("orderwright.target orderwright@api.service", marks=pytest.mark.night)],
@@ -284,6 +285,7 @@ def test_a_release_without_migrations_that_does_not_start_is_replaced_by_the_pre
     assert_orders_ship(running_server, RELEASE)
 
 
+@pytest.mark.night
 def test_an_environment_is_rebuilt_only_if_its_program_fails(tmp_path):
     """A copy of the working environment replaces `venv` and pip, which needs a package index."""
     with Sandbox(tmp_path) as sandbox:

@@ -17,6 +17,7 @@ PORT = re.compile(r"(?:(?<=127\.0\.0\.1:)|(?<=_PORT=)|(?<=--port ))\d{4,5}")
 END_OF_BLOCK = "end-of-block"
 
 
+@pytest.mark.night
 @pytest.mark.process
 @pytest.mark.timeout(960)
 def test_each_technique_fails_and_recovers_as_printed(tmp_path):

@@ -136,6 +136,7 @@ def test_a_shop_that_shares_the_database_can_connect_during_a_deploy(platform, h
         await_that(lambda: count_events(hosted_database.admin_dsn, "OrderPlaced") == shop_connections, within_s=60)
 
 
+@pytest.mark.night
 def test_a_shop_installs_takes_orders_and_deploys_again(platform, hosted_postgres, empty_database):
     with psycopg.connect(empty_database) as checkout:
         outbox.create_table(checkout)
@@ -187,6 +188,7 @@ def test_one_port_serves_everything_and_limits_each_visitor(platform, has_own_ho
         assert status(port, host, link, visitor="192.0.2.2") == 200
 
 
+@pytest.mark.night
 def test_the_saved_note_repeats_the_erasures_of_several_shells(platform, hosted_database, hosted_postgres, tmp_path):
     customers = ["c-77", "c-78"]
     orders = b"\n".join(order_line(number, customer_id=name) for number, name in enumerate(customers))

@@ -208,6 +208,7 @@ def test_pyright_accepts_the_examples_and_reports_misspellings(project, programs
     assert errors == wrong_lines("pyright"), result.stdout + result.stderr
 
 
+@pytest.mark.night
 def test_the_generated_typescript_client_compiles_and_sends_the_requests_of_the_guide(programs, database):
     guide, directory = Page("docs/how-to/http-api.md"), programs.parents[1]
     [example] = guide.blocks("ts")

@@ -85,6 +85,7 @@ def test_a_lower_value_is_refused_with_the_minimum(program, simulator, command, 
     assert f"at least {RUN_MINIMUM} for `orderwright run`, and to at least {MINIMUM} for any other" in result.err
 
 
+@pytest.mark.night
 def test_every_role_works_and_slow_pages_stop_neither_orders_nor_leases(hosted_database, simulator, tmp_path):
     query = partial(value, hosted_database)
     program = limited_program(tmp_path, hosted_database, simulator, RUN_MINIMUM)

@@ -61,6 +61,7 @@ def test_with_one_worker_the_summary_fits_a_screen_and_matches_the_readme(tmp_pa
     assert without_figures(summary).startswith(without_figures(excerpt))
 
 
+@pytest.mark.night
 def test_a_replay_that_repairs_nothing_fails_the_demo(tmp_path: Path) -> None:
     report = failed_report(tmp_path, change="Projections.replay = lambda *_, **__: []")
     assert [name for name, result in report["techniques"].items() if not result["passed"]] == ["replay"]
@@ -74,6 +75,7 @@ def test_the_demo_gives_up_if_the_dead_letter_is_never_retried(tmp_path: Path) -
     assert report["orders"] - report["ended"] == 1
 
 
+@pytest.mark.night
 def test_a_charge_without_an_event_fails_the_demo(tmp_path: Path) -> None:
     report = failed_report(tmp_path, change=CHARGE_AGAIN)
     assert (report["duplicate_charges"], len(report["problems"])) == (1, 1)

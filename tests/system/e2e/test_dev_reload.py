@@ -105,6 +105,7 @@ def test_a_developer_finds_and_fixes_a_failing_step(project, tmp_path):
         assert dev.log.read_text().count("reloading, because erp.py changed") == 2
 
 
+@pytest.mark.night
 def test_a_step_that_reloads_interrupt_is_repeated_and_is_no_crash_suspect(project, tmp_path):
     project.save("orderwright.toml", f"{SETTINGS}grace_s = 6\n")
     hang = "pathlib.Path('call-{}').write_text(key); threading.Event().wait()"
@@ -120,6 +121,7 @@ def test_a_step_that_reloads_interrupt_is_repeated_and_is_no_crash_suspect(proje
         assert project.delivered(1)["steps"][0]["data"] == {"key": (tmp_path / "call-1").read_text()}
 
 
+@pytest.mark.night
 def test_a_developer_renames_and_removes_a_step_without_a_command(project):
     project.save("orderwright.toml", SETTINGS)
     project.save_step("return StepResult.done()")
@@ -151,6 +153,7 @@ KINDS = {
 }
 
 
+@pytest.mark.night
 @pytest.mark.parametrize("setting", KINDS)
 def test_an_import_error_at_the_first_start_is_located_and_the_next_save_recovers(project, tmp_path, setting):
     project.save("orderwright.toml", setting)
@@ -166,6 +169,7 @@ def test_an_import_error_at_the_first_start_is_located_and_the_next_save_recover
         assert dev.log.read_text().count("run cannot start") == 1
 
 
+@pytest.mark.night
 def test_a_saved_projection_gets_new_events_after_its_switch(project):
     project.save("orderwright.toml", 'projections = ["erp:code"]')
     project.save("erp.py", PROJECTION)

@@ -105,6 +105,7 @@ def test_the_example_submits_its_order_and_may_be_run_again(program: Program, da
     assert stored(database) == ["SHOP-2026-000123"]
 
 
+@pytest.mark.night
 def test_example_uses_an_existing_embedded_database_without_configuration(standalone: Program) -> None:
     assert standalone.call("migrate", "up").code == 0
     run = subprocess.run(

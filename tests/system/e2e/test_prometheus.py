@@ -4,6 +4,7 @@ import re
 from contextlib import ExitStack
 
 import psycopg
+import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright import outbox
@@ -21,6 +22,7 @@ FIRING = 'ALERTS{alertstate="firing"}'
 SELECTOR = re.compile(r"\b(?:orderwright|process)_\w+(?:\{[^}]*\})?")
 
 
+@pytest.mark.night
 def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulator, database, empty_database, tmp_path):
     require_prometheus()
     with psycopg.connect(empty_database) as connection:

@@ -89,6 +89,7 @@ def await_refusal(dsn, seconds):
     await_that(lambda: execute(dsn, lasted), within_s=60)
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("broker", ["rabbitmq", "pgmq"])
 def test_a_copy_takes_no_orders_even_while_production_restarts(
     broker, node, database, second, empty_database, *, tmp_path, stack
@@ -126,6 +127,7 @@ def test_a_copy_takes_no_orders_even_while_production_restarts(
     assert count_events(second, "OrderPlaced") == 0
 
 
+@pytest.mark.night
 def test_production_runs_and_both_report_it_if_staging_started_during_a_restart(
     node, database, second, tmp_path, stack
 ):

@@ -261,6 +261,7 @@ LONG_OUTAGE_CASES = [
 ]
 
 
+@pytest.mark.night
 def test_both_sides_agree_on_a_few_orders(shop):
     run_cases(shop, SHORT_CASES, during_outage=[staff_cancel_the_order])
 

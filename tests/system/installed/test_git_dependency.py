@@ -12,6 +12,7 @@ from tests.kit.paths import ROOT
 SYSTEM_PYTHON = "/usr/bin/python3"
 
 
+@pytest.mark.night
 @pytest.mark.skipif(
     not (ROOT / ".git").exists() and os.environ.get("CI") != "true", reason="this copy has no Git history"
 )

@@ -51,6 +51,7 @@ def flowing_orders(dsn: str) -> Iterator[None]:
             submitting.result()
 
 
+@pytest.mark.night
 def test_write_replay_diff_switch_and_roll_back(installed: Environment, database: str, tmp_path: Path) -> None:
     def run(line: str) -> str:
         words = shlex.split(line)

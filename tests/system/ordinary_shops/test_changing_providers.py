@@ -184,6 +184,7 @@ def test_a_dismissal_moves_only_the_unpaid_goods_to_the_new_gateway(automatic):
     assert team.items() == []
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_cancelled", [False, True])
 def test_a_stripe_order_continues_with_a_payment_at_the_new_account(automatic, accounts, is_cancelled):
     team = automatic
@@ -253,6 +254,7 @@ def test_a_prepaid_order_ships_without_a_charge_after_a_dismissal(automatic):
     assert keys(team.new, "requests") == []
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_stripe", [False, True])
 def test_a_decline_of_an_earlier_token_neither_cancels_nor_emails(automatic, accounts, is_stripe):
     team = automatic
@@ -280,6 +282,7 @@ def test_a_decline_of_an_earlier_token_neither_cancels_nor_emails(automatic, acc
     assert team.view().order.closed == "delivered"
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("way_out", ["change back", "resolve"])
 @pytest.mark.parametrize(
     ("setting", "operation", "table"),
@@ -319,6 +322,7 @@ def test_a_resolved_authorization_is_not_repeated_until_staff_have_voided_it(aut
     assert keys(team.new, "requests") == keys(team.old, "scans") == []
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("hours", [0, 2])
 def test_an_authorization_that_staff_have_voided_is_replaced_even_if_its_gateway_is_back(automatic, hours):
     team = automatic
@@ -404,6 +408,7 @@ def test_an_unchanged_installation_makes_no_lookup_and_stores_no_assignment(auto
     assert not team.view().process.providers.assigned
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("have_keys_expired", [False, True])
 def test_the_same_providers_under_a_new_url_need_no_person(team, have_keys_expired):
     services = ("payment", "carrier", "warehouse")
@@ -421,6 +426,7 @@ def test_the_same_providers_under_a_new_url_need_no_person(team, have_keys_expir
     assert team.view().process.providers.detections == 0
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_first", [False, True])
 def test_a_corrected_url_needs_no_person(automatic, is_first):
     team = automatic
@@ -530,6 +536,7 @@ def test_a_reread_stripe_key_stops_orders_only_if_it_has_another_account(team, a
     assert [[intent["amount_received"] for intent in each.all("payment_intent")] for each in accounts] == [[1000]] * 2
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_queued", [False, True], ids=["before the worker notices", "after the worker notices"])
 def test_a_charge_in_flight_is_not_sent_with_the_key_of_another_account(team, accounts, key_file, is_queued):
     first, second = accounts
@@ -581,6 +588,7 @@ def finds_nothing(_request):
     return None
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("inquire", [not_implemented, finds_nothing, None])
 def test_without_lookups_new_orders_continue_and_a_merge_resumes_the_others(team, install, inquire):
     services = install("payment", inquire)
@@ -598,6 +606,7 @@ def test_without_lookups_new_orders_continue_and_a_merge_resumes_the_others(team
     assert team.items() == []
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(("inquire", "way_out"), [(finds_nothing, "merge"), (not_implemented, "change back")])
 def test_doctor_reports_an_untracked_parcel_until_its_tracking_resumes(team, install, inquire, way_out):
     team.configure(provider_own_timeout=5)
@@ -661,6 +670,7 @@ def test_a_parcel_in_transit_is_not_tracked_elsewhere_and_delays_no_other(automa
     assert team.view().order.closed == "delivered"
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("way_out", ["change back", "dismiss"])
 def test_a_cancellation_waits_for_the_easypost_account_of_its_label(team, way_out):
     with closing(FakeEasyPost()) as first, closing(FakeEasyPost()) as second:
@@ -679,6 +689,7 @@ def test_a_cancellation_waits_for_the_easypost_account_of_its_label(team, way_ou
         assert bool(first.bought()[0].get("refund_status")) == (way_out == "change back")
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("has_shipped", [False, True])
 def test_a_pick_moves_only_after_staff_confirm_its_cancellation(team, has_shipped):
     def warehouses(provider):
@@ -713,6 +724,7 @@ def test_a_pick_resumes_when_its_removed_service_is_back(team):
 # --- together with other features ---
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("answer", ["--did-not-happen", "--happened --reference R1"])
 def test_a_return_label_with_an_unknown_outcome_is_not_bought_twice(automatic, answer):
     team = automatic
@@ -729,6 +741,7 @@ def test_a_return_label_with_an_unknown_outcome_is_not_bought_twice(automatic, a
     assert team.items() == []
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_captured", [False, True])
 def test_an_edits_capture_with_an_unknown_outcome_is_not_repeated_elsewhere(automatic, is_captured):
     team = automatic
@@ -761,6 +774,7 @@ def test_an_edit_that_was_paid_at_the_former_account_is_refused_and_listed(autom
     assert "EUR 10.00" in item.action
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("way_out", ["change back", "dismiss"])
 def test_a_customer_can_be_erased_once_the_wait_has_ended(automatic, way_out):
     team = automatic
@@ -778,6 +792,7 @@ def test_a_customer_can_be_erased_once_the_wait_has_ended(automatic, way_out):
     assert (len(keys(team.old, "voids")), keys(team.new, "requests")) == (way_out == "change back", [])
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_same", [False, True])
 def test_a_gateway_is_recognized_by_the_payment_of_an_erased_customer(automatic, is_same):
     team = automatic
@@ -791,6 +806,7 @@ def test_a_gateway_is_recognized_by_the_payment_of_an_erased_customer(automatic,
     assert (("A-1", "money_owed") in team.items()) != is_same
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("has_gateway", [False, True])
 def test_an_order_that_a_connected_shop_has_charged_does_not_wait_for_a_gateway(team, has_gateway):
     with closing(FakeWooCommerce()) as store:
@@ -823,6 +839,7 @@ def test_a_connected_shops_cancellation_stops_a_parcel_with_a_former_carriers_la
         assert keys(team.new, "requests") == []
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("is_cancelled_first", [False, True])
 def test_the_open_order_of_a_disconnected_shop_is_held_until_staff_release_it(team, is_cancelled_first):
     with closing(FakeWooCommerce()) as store:

@@ -109,6 +109,7 @@ def team(shop, simulator):
         yield Team(shop, stack)
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("name", CHANGES)
 def test_a_running_worker_leaves_every_order_to_the_new_worker_that_has_the_rule(team, name):
     settings, applied = CHANGES[name]
@@ -122,6 +123,7 @@ def test_a_running_worker_leaves_every_order_to_the_new_worker_that_has_the_rule
     assert team.state() == "ok"
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("name", CHANGES)
 def test_orders_wait_with_all_their_attempts_until_a_worker_with_the_rule_returns(team, name):
     settings, applied = CHANGES[name]
@@ -135,6 +137,7 @@ def test_orders_wait_with_all_their_attempts_until_a_worker_with_the_rule_return
     assert team.count(applied) == 4
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("name", CHANGES)
 def test_a_waiting_order_and_home_name_what_a_rollback_has_removed(team, name):
     new = team.start(CHANGES[name][0])

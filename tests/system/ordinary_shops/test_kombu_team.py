@@ -33,6 +33,7 @@ RECEIVED = """SELECT (SELECT count(*) FROM events WHERE type = 'OrderPlaced'),
     (SELECT count(*) FROM dead_letters WHERE kind = 'message' AND original_of IS NULL)"""
 
 
+@pytest.mark.night
 def test_a_week_with_a_producer_separate_workers_and_custom_code(
     shop: Installation, team: "Team", teampay: TeamPay
 ) -> None:

@@ -107,6 +107,7 @@ def smtp() -> Iterator[SmtpServer]:
         yield server
 
 
+@pytest.mark.night
 def test_run_sends_one_alert_however_often_it_restarts(site: Installation, smtp: SmtpServer) -> None:
     site.replace_with_copy()
     smtp.replies["DATA"] = "451 try again later"
@@ -118,6 +119,7 @@ def test_run_sends_one_alert_however_often_it_restarts(site: Installation, smtp:
     assert "orderwright resume" in email.get_content()
 
 
+@pytest.mark.night
 def test_an_alert_worker_that_starts_during_the_wait_sends_one_alert(site: Installation, smtp: SmtpServer) -> None:
     site.replace_with_copy()
     times = (datetime.now(UTC) + timedelta(minutes=minutes) for minutes in (0, 4, 30, 90))

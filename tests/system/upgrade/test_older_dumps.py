@@ -42,6 +42,7 @@ def fill(old: Program, dsn: str, simulator: Simulator) -> None:
     simulator.reset()
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(
     ("stored_format", "dump_format", "schema"),
     [

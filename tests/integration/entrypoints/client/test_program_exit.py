@@ -68,6 +68,7 @@ def run(kind, arguments, ending):
     assert "Traceback" not in result.stderr
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(
     ("kind", "transport", "ending"),
     [

@@ -58,6 +58,7 @@ def test_a_lone_order_wakes_a_worker_before_submit_returns(database, kind):
         assert wake_ups(database) == [["lone"]]
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(
     ("kind", "start", "end"),
     [

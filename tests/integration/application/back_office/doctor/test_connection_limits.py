@@ -43,6 +43,7 @@ def connections_finding(runtime):
     return next(finding for finding in findings if finding.check == "connections")
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("scope", ["server", "database", "role"])
 def test_the_errors_of_a_full_database_name_the_setting(cluster, login, scope):
     full = cluster.connections_exhausted() if scope == "server" else limited(cluster, scope, 0)

@@ -95,6 +95,7 @@ def test_the_work_to_fill_a_backorder_is_linear_in_its_skus():
     assert 0 < lines_run_by_allocation(200) <= 10 * lines_run_by_allocation(20)
 
 
+@pytest.mark.night
 def test_the_largest_delivery_is_planned_once(shop):
     delivery = backorder(shop, ["o1"], lines=MAX_DELIVERY_ITEMS)
     assert len(receive(shop, delivery).effect.stock) == MAX_DELIVERY_ITEMS

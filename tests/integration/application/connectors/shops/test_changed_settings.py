@@ -38,6 +38,7 @@ def order_count(shop):
     return len(shop.sql("SELECT FROM events WHERE type = 'OrderPlaced'"))
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("name", ["main", "renamed"])
 def test_a_new_connection_catches_up_on_the_unshipped_orders_of_the_old_one(shop, name):
     waiting, cancelled, refunded, shipped = (shop.order({"CUP": 1}) for _ in range(4))
@@ -96,6 +97,7 @@ def test_another_shop_under_a_new_name_leaves_the_old_orders_alone(shop, other):
     assert ([view.process.shop.last_read.shop for view in views], shop.problems()) == (["main", "main"], [])
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(
     "changed",
     [{"id_prefix": "x-"}, {"follow_stock": False}, {"publish_stock": False}, {"counter_warehouse": "MAIN"}],

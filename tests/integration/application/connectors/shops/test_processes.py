@@ -42,6 +42,7 @@ def program(tmp_path, database, fake, simulator):
     return Program(tmp_path, environment)
 
 
+@pytest.mark.further_cases_at_night
 def test_a_shop_is_connected_survives_a_crash_and_keeps_no_erased_data(program, fake, database):
     def rows(statement):
         with psycopg.connect(database) as connection:

@@ -132,6 +132,7 @@ def crash(dsn):
     await_that(has_recovered)
 
 
+@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize("kind", PUBLICATIONS)
 def test_a_subscriber_follows_a_replay_a_switch_and_a_rollback(databases, kind):
     dsn = databases.publisher
@@ -225,6 +226,7 @@ def test_live_tables_are_logged_if_the_publication_is_dropped_before_the_switch(
     assert unlogged_tables(dsn) == []
 
 
+@pytest.mark.night
 def test_the_commands_warn_about_what_replication_does_not_send(databases, tmp_path):
     def warnings(model, command):
         settings = {
