@@ -136,6 +136,12 @@ def idle_counts(installation: idle.Installation) -> list[Ratio]:
     ]
 
 
+def timed_results(*, spoil: bool) -> list[Ratio]:
+    with ThreadPoolExecutor(1) as background, ExitStack() as stack:
+        idle_results = background.submit(idle_counts, idle.Installation(stack, orders=0))
+        return [*measure_ratios(spoil=spoil), *checkout_ratios(), *growth_ratios(), *idle_results.result()]
+
+
 def waiting_counts() -> list[Ratio]:
     polled = waiting.measure(has_webhook=False)
     notified = waiting.measure(has_webhook=True)
@@ -182,12 +188,11 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # run cleanup, which stops the servers
     parser = argparse.ArgumentParser(prog="python -m benchmarks.check", description=__doc__)
     parser.add_argument("--spoil", action="store_true", help="inject a regression; the check must then fail")
+    parser.add_argument("--counts", action="store_true", help="omit the ratios and the idle installation")
     options, started = parser.parse_args(), time.monotonic()
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
-    with ThreadPoolExecutor(1) as background, ExitStack() as stack:
-        idle_results = background.submit(idle_counts, idle.Installation(stack, orders=0))
-        results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios(), *idle_results.result()]
+    results = [] if options.counts else timed_results(spoil=options.spoil)
     results += waiting_counts()
     results += order_counts()
     results += checkout_and_callback_counts()

@@ -49,7 +49,7 @@ def run_ci(directory, steps, failing):
 
 
 @pytest.mark.slow  # the script needs the tools of Debian
-@pytest.mark.parametrize("failing", ["", "check", "demo", "test", "test-slow", "chaos", "docs test-hosted bench-check"])
+@pytest.mark.parametrize("failing", ["", "check", "demo", "test", "test-slow", "chaos", "docs chaos bench-counts"])
 def test_ci_runs_every_step_and_ends_with_those_that_failed(tmp_path, failing) -> None:
     result, made = run_ci(tmp_path, [], failing)
     assert steps_of("commit") <= made.keys(), result.stderr

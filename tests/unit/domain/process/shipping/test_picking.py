@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain import process as processes
-from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, Service
 from orderwright.domain.process import Policy, mark_shipped, steps
