@@ -187,8 +187,9 @@ def _cost(results: list[Figures]) -> float:
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # run cleanup, which stops the servers
     parser = argparse.ArgumentParser(prog="python -m benchmarks.check", description=__doc__)
-    parser.add_argument("--spoil", action="store_true", help="inject a regression; the check must then fail")
-    parser.add_argument("--counts", action="store_true", help="omit the ratios and the idle installation")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--spoil", action="store_true", help="inject a regression; the check must then fail")
+    choice.add_argument("--counts", action="store_true", help="omit the ratios and the idle installation")
     options, started = parser.parse_args(), time.monotonic()
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))

@@ -174,7 +174,7 @@ class _AdjustForCounter(AdjustStock):
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
-        """Change nothing if a later count covers the movement, and request a count if an adjustment or count may."""
+        """Change nothing if a later count covers the movement, and book a doubtful one only from free units."""
         [command] = commands
         stream = command.stream()
         at = min(command.movement.at, context.now)

@@ -36,7 +36,7 @@ CUSTOMER = 'Exämple <i>"Bûyer"</i>'
 
 
 @pytest.mark.night
-@pytest.mark.parametrize("count", [50, pytest.param(300, marks=pytest.mark.night)])
+@pytest.mark.parametrize("count", [50, 300])
 def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention(browser, database, tmp_path, count):
     order_ids = list(ORDERED)[:count]
     opening_stock = count // len(SKUS)  # of each SKU, so that the last orders wait for the delivery

@@ -36,7 +36,7 @@ class Label(NamedTuple):
 
 
 @pytest.mark.night
-@pytest.mark.parametrize("prices", [FEW_PRICES, pytest.param(PRICES, marks=pytest.mark.night)], ids=len)
+@pytest.mark.parametrize("prices", [FEW_PRICES, PRICES], ids=len)
 def test_no_box_leaves_with_an_old_address_or_for_a_cancelled_order(browser, database, tmp_path, prices):
     with open_shop(tmp_path, database) as shop:
         shop.submit([order(order_id) for order_id in prices])

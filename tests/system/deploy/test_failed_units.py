@@ -33,7 +33,6 @@ def sandbox(tmp_path):
         yield sandbox
 
 
-@pytest.mark.night
 def test_a_unit_that_keeps_failing_emails_its_journal_once(sandbox):
     sandbox.write(SETTINGS_FILE, f'time_zone = "unterminated\n{SETTINGS}')
     for _ in range(2):

@@ -54,7 +54,6 @@ def server(tmp_path):
         yield sandbox
 
 
-@pytest.mark.night
 @pytest.mark.parametrize(
     "units",
     ["orderwright.service", pytest.param("orderwright.target orderwright@api.service", marks=pytest.mark.night)],

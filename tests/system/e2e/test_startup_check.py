@@ -63,7 +63,7 @@ def test_doctor_fails_with_the_message_with_which_run_refuses_to_start(program, 
 
 
 @pytest.mark.further_cases_at_night
-@pytest.mark.parametrize("release", [FIRST_RELEASE, PREVIOUS_RELEASE])
+@pytest.mark.parametrize("release", [PREVIOUS_RELEASE, FIRST_RELEASE])
 def test_doctor_finds_the_same_mistakes_before_the_migration(empty_database, tmp_path, release):
     environment = {"DATABASE_URL": empty_database}
     migrations = checkout_release(release, tmp_path / "old", {}).source / "migrations"

@@ -6,7 +6,6 @@ import sys
 import pytest
 
 
-@pytest.mark.further_cases_at_night
 @pytest.mark.parametrize(
     "count", [pytest.param(600, marks=pytest.mark.process), pytest.param(10_000, marks=pytest.mark.night)]
 )
