@@ -64,5 +64,7 @@ def test_the_cli_shows_verifies_and_erases_an_order_with_boxes(pipeline, run_com
     assert {"BOX1", "BOX2"} <= set(run_command("customers export c1").split('"'))
     run_command("customers erase c1 --reason request --yes")
     assert BERLIN["street"] not in run_command("orders show o1")
-    assert [row["tracking_number"] for row in json.loads(run_command("report shipments --json"))] == ["BOX1", "BOX2"]
+    # The pipeline's clock is ahead of the CLI's, whose default period ends today.
+    shipments = json.loads(run_command("report shipments --from 2020-01-01 --to 2999-12-31 --json"))
+    assert [row["tracking_number"] for row in shipments] == ["BOX1", "BOX2"]
     run_command("replay --verify")
