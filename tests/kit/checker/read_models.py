@@ -33,6 +33,8 @@ def read_models_match_events(evidence: Evidence) -> Findings:
         if projected != evidence.events and evidence.whole:
             behind = min(row["position"] for row in partitions.values())
             yield name, f"is behind: {behind} of {evidence.events[-1].position}"
+    for row in evidence.rows("order_summary_set_aside_v1"):
+        yield row["order_id"], f"is set aside: {row['reason']}"
     if missing and evidence.events:
         raise MissingEvidence(f"no checkpoint of {', '.join(missing)}")
 

@@ -23,6 +23,7 @@ TABLES = (
     "holders",
     "checkpoints",
     "order_summary_v1",
+    "order_summary_set_aside_v1",
     "pipeline_counts_v1",
     "stock_levels_v1",
     "stock_backorders_v1",
