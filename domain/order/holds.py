@@ -28,8 +28,15 @@ def is_valid_name(name: object) -> bool:
 
 def rule_holds(order: Order) -> list[RuleHold]:
     """Return the holds that the shop's hold rule has placed, including released ones."""
-    holds = [hold for hold in order.all_holds if hold.rule_reason]
-    return [RuleHold(reason=hold.rule_reason, name=hold.name if hold.is_named else "") for hold in holds]
+    return [_as_requested(hold) for hold in order.all_holds if hold.rule_reason]
+
+
+def approved_holds(order: Order) -> list[RuleHold]:
+    """Return the rule's holds that staff have released for the order as it is now, or with more units.
+
+    For example, the release of one knife to Switzerland covers neither a second knife nor an address in the US.
+    """
+    return [_as_requested(each.hold) for each in order.approvals if each.rule_input == order.rule_input()]
 
 
 def generated_name(order: Order, reason: HoldReason) -> str:
@@ -59,3 +66,7 @@ def hold_to_release(order: Order, reason: HoldReason | None, name: str) -> Hold 
         names = ", ".join(hold.name for hold in matching)
         raise CommandRefused(f"{cause}; specify one of {names}", field="name", code="hold_required")
     return next((hold for hold in matching if not hold.is_named), None)
+
+
+def _as_requested(hold: Hold) -> RuleHold:
+    return RuleHold(reason=hold.rule_reason, name=hold.name if hold.is_named else "")
