@@ -89,7 +89,7 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
         changes += release_label_hold(view, number, by, context)
         changes += check_service_shipment(view, number, context)
     if may_leave_with_old_label(view, number, tracking):
-        changes += request_check(view, number, "label", parcel.units, context)
+        changes += request_check(view, number, "label", unplanned if parcel.stood_down else parcel.units, context)
     if unplanned and not parcel.is_untracked():
         changes += _deduct_unplanned(view, number, unplanned, by, context)
 

@@ -110,8 +110,11 @@ def may_leave_with_old_label(view: OrderView, number: int, tracking: str) -> boo
     Such a number shows which label is on the box. Old contents and texts are the subject of other checks.
     """
     parcel = view.fulfillments[number]
-    if parcel.stood_down or parcel.is_pickup():
+    if parcel.is_pickup():
         return False
+    if parcel.stood_down:  # for example, it was moved to another warehouse, and its goods now count as shipped
+        has_old_address = any(printout.address != view.order.address for printout in parcel.printouts)
+        return has_old_address and view.has_unshipped_goods() and not parcel.has_left()
     changes = changes_after_printing(view, number)
     purchased = {parcel.tracking, *(label.tracking for label in parcel.voidable_labels)}
     if tracking == parcel.tracking and is_label_current(view, number):
