@@ -16,9 +16,13 @@ from orderwright.infrastructure.gateways.easypost.client import flatten
 from orderwright.infrastructure.gateways.easypost.objects import CarrierMessage, Rate, Shipment
 
 EXPRESS_DAYS = 2
-DEFAULT_PRICE_LIMITS = dict.fromkeys(("USD", "EUR", "GBP", "CHF"), 10_000) | dict.fromkeys(
-    ("CAD", "AUD", "NZD"), 15_000
-)
+DEFAULT_PRICE_LIMITS = {
+    **dict.fromkeys(("USD", "EUR", "GBP", "CHF"), 10_000),
+    **dict.fromkeys(("CAD", "AUD", "NZD"), 15_000),
+    **dict.fromkeys(("SEK", "NOK", "DKK"), 100_000),
+    "JPY": 15_000,
+}
+"""In minor units. In any other currency, the limit is the value of the goods."""
 _FIRST_RERATE_SHARE = 1 / 12  # five minutes of the default wait
 # EasyPost gives outages and permanent causes the same type, `rate_error`, so only the text distinguishes them.
 _OUTAGE = re.compile(
@@ -95,10 +99,9 @@ class RateRules:
             return None
         if self.max_price:
             return Money(amount=self.max_price, currency=currency)
-        if currency not in DEFAULT_PRICE_LIMITS:
-            return None
         goods = sum(item.value.amount for item in request.items if item.value.currency == currency)
-        return Money(amount=max(DEFAULT_PRICE_LIMITS[currency], goods), currency=currency)
+        limit = max(DEFAULT_PRICE_LIMITS.get(currency, 0), goods)
+        return Money(amount=limit, currency=currency) if limit else None
 
 
 def describe_messages(messages: Sequence[CarrierMessage]) -> str:

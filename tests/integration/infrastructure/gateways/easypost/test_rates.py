@@ -125,6 +125,17 @@ def test_the_price_limit(account, make_router, price, goods, limit, is_bought):
 
 
 @pytest.mark.parametrize(
+    ("price", "is_bought"), [("9000.00 SEK", False), ("249.00 SEK", True), ("900.00 PLN", False), ("19.00 PLN", True)]
+)
+def test_every_currency_has_a_price_limit(account, make_router, price, is_bought):
+    amount, currency = price.split()
+    account.rates.clear()
+    account.offer("UPSDAP:Ground", amount, currency)
+    send(make_router(), items=(replace(CUPS, value=Money(amount=20000, currency=currency)),))
+    assert bool(account.bought()) is is_bought
+
+
+@pytest.mark.parametrize(
     ("allowed", "service", "cents"),
     [
         ("", "USPS:GroundAdvantage", 607),
