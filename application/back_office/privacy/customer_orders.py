@@ -19,11 +19,11 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import ContactChanged
 from orderwright.domain.personal import Person, normalize_email
 from orderwright.domain.process import Policy, react
-from orderwright.domain.process.accounts.balance import outside_account
+from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.accounts.payer import outside_payments
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.awaited_payment import is_confirmed, question_items
+from orderwright.domain.process.payments.awaited_payment import question_items
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.returns.found_parcels import owed_for_cancellation
 from orderwright.domain.streams import order_stream
@@ -191,7 +191,7 @@ def obligations(view: OrderView, *, include_unpaid: bool = False) -> Iterator[st
         yield f"{name} is a cancelled replacement that is not resolved"
     elif include_unpaid:
         return
-    elif is_confirmed(view) and outside_account(view).awaited > outside.on_delivery:  # cash keeps its order open
+    elif balance(view).awaited > outside.on_delivery:  # cash keeps its order open
         record = "mark it as paid in the shop" if outside.is_reported else "record its payment"
         write_off = "`orderwright payments refund ORDER --amount AMOUNT --outside-gateway --reason other`"
         yield f"{name} is not paid ({record}, write it off with {write_off}, or erase anyway with --include-unpaid)"

@@ -17,7 +17,8 @@ The entries add up to the order's balance, with one exception. The balance count
 original order. The journal lists it on the replacement, when that collects it. It stays on the
 original order if a connected shop reported that order's payments when staff reshipped, whatever the shop does later.
 If the shop shows the payment before the replacement collects it, the original order lists it at once. The replacement's
-receipt then reverses that entry, so the money counts once and keeps its period.
+receipt then reverses that entry, so the money counts once and keeps its period. If the amount was in doubt, so that the
+replacement states none, the original order lists the cash when its balance counts it.
 """
 
 from collections import Counter
@@ -258,11 +259,11 @@ class _Journal:
             receipts = [pair for each in self._replacements if each.first_id in first_ids for pair in each.receipts]
             collected = sum(amount for cause, amount in receipts if cause.position <= position)
             return min(taken_over, collected, payer.outside_payments(view).received)
-        if view.process.shop.is_paid_later():
-            unpaid = view.process.unpaid_by_replacements()
-            failed = sum(cash for order_id, cash in unpaid.items() if order_id in to_collect)
-            return min(max(0, taken_over - failed), _passed_on(view))
-        return _passed_on(view)
+        unpaid = view.process.unpaid_by_replacements()
+        failed = sum(cash for order_id, cash in unpaid.items() if order_id in to_collect)
+        uncollected = Counter(view.process.uncollected_by_replacements) - Counter(unpaid)
+        awaited_from_others = sum(cash for order_id, cash in uncollected.items() if order_id not in to_collect)
+        return min(max(0, taken_over - failed) + awaited_from_others, _passed_on(view))
 
 
 def _passed_on(view: OrderView) -> int:

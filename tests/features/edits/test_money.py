@@ -99,7 +99,7 @@ def test_the_customer_pays_for_exactly_the_goods_kept(open_shop, own, kind, amou
     shop = open_shop(own, submit=was_read)
     assert add_lid(shop, shop.token(kind, amount)) == expected
     assert sum(finish(shop)) == TOTAL + 700 * (expected == "applied")
-    assert status(shop) == ("partially_refunded" if shop.at_stripe()[1] else "paid")
+    assert status(shop) == "paid"  # a refund here returns only an excess
     assert [key for key in shop.items() if not key.startswith("check-")] == (
         [] if expected == "applied" else ["edit-1"]
     )

@@ -6,6 +6,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.back_office.reports.sales_journal import entries
+from orderwright.application.pipeline.projections.order_summary import fold_order
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.payments.money_owed import money_owed
@@ -31,6 +32,10 @@ def payment(amount, excess=None):
     return c.CollectPayment(ORDER, how="elsewhere", amount=amount, excess=excess)
 
 
+def payment_status(shop):
+    return fold_order(sorted(shop.store.read_orders([ORDER]), key=lambda recorded: recorded.position)).payment
+
+
 def journal(shop):
     return [entry for _, _, entry in entries(ORDER, shop.store.read_orders([ORDER]))]
 
@@ -50,6 +55,11 @@ def test_a_rounded_payment_is_received_and_its_excess_is_owed_without_changing_t
     assert (money.paid, money.repaid, money.owed, money.awaited) == (5000, 610, 0, 0)
     rows = [(entry.amounts.total, entry.paid_elsewhere, entry.repaid) for entry in journal(shop)]
     assert rows == [(4390, 4390, 0), (0, 0, 610)]
+    assert payment_status(shop) == "paid"
+
+    shop.do(c.RefundOrder(ORDER, amount=100))
+    shop.do(c.SettleMoneyOwed(ORDER, item=money_owed(shop.view(ORDER))[0].key, note="paid by transfer"))
+    assert payment_status(shop) == "partially_refunded"
 
 
 def test_a_second_payment_is_recorded_only_with_the_confirmation_and_once_per_key(shop):

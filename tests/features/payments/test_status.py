@@ -108,7 +108,7 @@ def test_an_open_order_is_not_voided_by_a_refund_that_the_provider_reports_befor
 def is_consistent(status, money):
     """Return whether a balance allows the status. Before its first capture, an order may have had an edit refunded."""
     return {
-        "paid": not (money.returned or money.awaited) and (money.paid >= money.goods or not money.due),
+        "paid": not money.awaited and (money.net_paid >= money.goods or not (money.due or money.returned)),
         "awaiting_payment": money.due > 0 and money.net_paid <= 0,
         "partially_paid": money.awaited or not money.returned,
         "partially_refunded": 0 < money.returned < money.paid,

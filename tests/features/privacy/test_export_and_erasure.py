@@ -48,6 +48,7 @@ def test_a_debtor_is_erased_only_after_the_payment_or_a_write_off(pipeline, run_
     run_command("customers erase c3 --reason request --yes")
 
 
-def test_an_import_that_nobody_has_confirmed_as_unpaid_does_not_prevent_erasure(pipeline, run_command):
+def test_an_unpaid_import_prevents_erasure(pipeline, run_command):
     pipeline.run_until_idle()
-    run_command("customers erase c4 --reason request --yes")
+    run_command("customers erase c4 --reason request --yes", code=3)
+    run_command("customers erase c4 --reason request --yes --include-unpaid")

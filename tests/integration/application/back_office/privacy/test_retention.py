@@ -156,8 +156,9 @@ def test_no_customer_id_is_sent_to_the_database_which_may_log_it(site, encrypted
     assert not [call for call in execute.call_args_list if "ada@example.com" in str(call)]
 
 
-def test_a_debtor_is_listed_and_can_be_erased_at_once_after_a_write_off(site):
-    invoice = [{"by": "Invoice", "amount": 2480, "paid_later": True}]
+@pytest.mark.parametrize("part", [{"by": "Invoice", "paid_later": True}, {"by": "Shopify (unpaid at import)"}])
+def test_a_debtor_is_listed_and_can_be_erased_at_once_after_a_write_off(site, part):
+    invoice = [part | {"amount": 2480}]
     site.deliver(site.order("UNPAID", customer_id="debtor", payment=None, settled=invoice))
     site.sql(BACKDATE)
     assert "not erased: order UNPAID is not paid" in site.run("customers erase --older-than 90 --yes", code=4).stderr
