@@ -28,10 +28,6 @@ _MAX_OMITTED_CELLS = 10  # a line that lacks more cells than this is part of a r
 _DELIMITERS = ",;\t|"
 _NUMBER = re.compile(rf"[+-]?[0-9][0-9.,]*({re.escape(FORMATTED)}|{re.escape(UNCALCULATED)})?")
 _SPLIT_NUMBER = re.compile(r"[+-]?[1-9][0-9]{0,2},[0-9]{3}(\.[0-9]+)?")
-# Headers of free text, such as `Internal note`. A column `Delivery note` has numbers.
-_NOTE = re.compile(
-    r"((?<!delivery)note|notes|(comment|remark|memo|reason)s?|notiz(en)?|kommentare?|bemerkung(en)?|grund)$"
-)
 _THREE_ZEROS = re.compile(r"[+\u2212-]?([0-9]+)([.,])000")
 _UNCLOSED_QUOTE = 'a quote (") is not closed at the end of its cell; close it, or write "" for a literal quote'
 _CUT_OFF = "the file appears to be cut off inside this row"
@@ -161,7 +157,8 @@ class Table:
             if literal_quotes and header.delimiter == "\t":
                 lines = (_escape_quotes(line, len(header.names)) for line in lines)
             records = self._complete(header, self._records(header, lines), text, allow_footnote=allow_footnote)
-            yield header, self._without_suffixes(header, _aligned(header, records, self._at))
+            required = {header.indexes[column.name] for column in self._columns if column.required}
+            yield header, self._without_suffixes(header, _aligned(header, records, required, self._at))
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None
         finally:
@@ -397,17 +394,23 @@ def _split(line: str, delimiter: str) -> list[str]:
 
 
 def _aligned(
-    header: Header, records: Iterable[tuple[int, list[str]]], locate: Callable[[int], str]
+    header: Header, records: Iterable[tuple[int, list[str]]], required: Container[int], locate: Callable[[int], str]
 ) -> Iterator[tuple[int, list[str]]]:
     """Pad short rows, and reject rows in which an unquoted delimiter may have shifted the cells.
 
     Surplus empty cells are allowed only if every row has as many. `1,200` counts as two cells only if every row is
-    as wide as the header and the second cell has a named column that is not for notes, such as `bin` or `price`.
+    as wide as the header, and the second cell's column is `required` or has a number in each of several rows.
     """
     width, lengths = len(header.names), set()
-    surplus = split = None
+    following = [index + 1 for index in header.numeric if index + 1 < width] if header.delimiter == "," else []
+    surplus = None
+    splits: dict[int, CommandRefused] = {}  # by the index of the second cell
+    with_text = set()
+    rows = 0
     for line, cells in records:
         lengths.add(len(cells))
+        is_total = bool(following) and is_total_label(cells[0])
+        rows += not is_total
         if len(cells) > width and (surplus is None or any(cells[width:])):
             surplus = CommandRefused(
                 f"the row has {len(cells)} cells, but the header has {width}; remove thousands separators from "
@@ -416,16 +419,22 @@ def _aligned(
             )
         if surplus and (len(lengths) > 1 or any(cells[width:])):
             raise surplus
-        for index in header.numeric if header.delimiter == "," else ():
-            if _SPLIT_NUMBER.fullmatch(number := ",".join(pair := cells[index : index + 2])) and len(pair) == 2:
+        padded = cells + [""] * (width - len(cells))
+        for index in following:
+            if not (index in required or is_total or _NUMBER.fullmatch(padded[index])):
+                with_text.add(index)
+            if _SPLIT_NUMBER.fullmatch(number := f"{padded[index - 1]},{padded[index]}"):
                 split = CommandRefused(
                     f"the comma in {number} could be a thousands separator or a column separator; write numbers "
                     "without commas, or separate the columns with semicolons",
                     field=locate(line),
                 )
-                following = header.names[index + 1]
-                if pair[1] == "000" or not following or _NOTE.search(normalize_header(following)):
+                if padded[index] == "000" or not header.names[index]:
                     raise split
-        if split and lengths != {width}:
+                splits.setdefault(index, split)
+            if index in splits and (index in with_text or lengths != {width}):
+                raise splits[index]
+        yield line, padded
+    for index, split in splits.items():
+        if rows == 1 and index not in required:
             raise split
-        yield line, cells + [""] * (width - len(cells))
