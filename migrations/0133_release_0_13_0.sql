@@ -86,6 +86,10 @@ UPDATE watch_notes SET notes = jsonb_set(notes, '{known}', (
     }' AS jsonb) AS titles))
 WHERE notes -> 'known' <> '{}';
 
+-- A stock command asks before it creates a product whose SKU differs from a known one only in case or leading zeros.
+CREATE INDEX events_by_sku_spelling ON events (ltrim(lower(split_part(stream, '+', 2)), '0'))
+WHERE version = 1 AND stream > 'stock-' AND stream < 'stock.';
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
 

@@ -60,7 +60,7 @@ class SimulatedUsers:
     def deliver(self, delivery: scenario.Delivery, number: int) -> int:
         """Receive a delivery and return its number of units."""
         for (warehouse, sku), units in delivery.items():
-            command = ReceiveStock(warehouse, decode_id(sku), units, delivery=f"lorry-{number}")
+            command = ReceiveStock(warehouse, decode_id(sku), units, delivery=f"lorry-{number}", confirm=True)
             self._handler.execute(command, actor="demo")
         return sum(delivery.values())
 

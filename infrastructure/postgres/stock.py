@@ -64,6 +64,10 @@ class PostgresStock:
     def versions(self) -> Mapping[str, int]:
         return dict(self._look_up("versions", ()))
 
+    def skus_like(self, skus: Collection[str]) -> Collection[str]:
+        with self._connection() as connection:
+            return {sku for (sku,) in connection.execute(_SQL["skus_like"], {"skus": list(skus)}, prepare=False)}
+
     def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
         return [stream for (stream,) in self._look_up("moved_by", [(stream, time) for stream in streams])]
 

@@ -193,7 +193,9 @@ def _step(command, **fields):
 
 
 def _release(order, action, _facts):
-    return c.ReleaseOrder(order, reason=action.reason) if action.reason else c.ReleaseOrder(order, name=action.hold)
+    """The advice for a payment review states what would ship unpaid, so the clerk confirms that."""
+    hold = {"reason": action.reason} if action.reason else {"name": action.hold}
+    return c.ReleaseOrder(order, **hold, confirm=action.hold == "PAYMENT_REVIEW")
 
 
 _COMMANDS = {

@@ -34,6 +34,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
+from orderwright.domain.process.shipping.boxes import has_unexpected_box
 from orderwright.domain.process.shipping.parcel_state import parcel_state
 from orderwright.domain.redaction import redact_repr
 from orderwright.domain.returns import ReturnEvent, ReturnReason, ReturnStatus
@@ -242,7 +243,7 @@ def has_link_expired(view: OrderView, events: Sequence[RecordedEvent], now: date
 
 def _is_too_late(view: OrderView) -> bool:
     """Return whether a parcel has left, or is printed or scanned. Such a parcel may already be with the carrier."""
-    return any(
+    return has_unexpected_box(view) or any(
         parcel.has_left() or parcel.leaving or (parcel_state(view, number).is_started and not parcel.stood_down)
         for number, parcel in view.fulfillments.items()
     )

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from orderwright.application.pipeline.commands.command import Transition
 from orderwright.application.pipeline.commands.result import Effect
 from orderwright.domain.fulfillment import HandedOver
-from orderwright.domain.order import HoldReason
+from orderwright.domain.order import HoldReason, HoldReleased
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.accounts.balance import (
@@ -27,6 +27,7 @@ from orderwright.domain.process.accounts.balance import (
 )
 from orderwright.domain.process.accounts.capture_amounts import value_cancelled, value_handed_over, value_remaining
 from orderwright.domain.process.core.context import after
+from orderwright.domain.process.payments.amount_due import is_held_for_transfer
 from orderwright.domain.process.payments.earlier_refunds import about_automatic_refund
 from orderwright.domain.process.payments.timing import capture_awaits_last_parcel
 from orderwright.domain.process.shipping.surplus import units_without_skus
@@ -109,6 +110,15 @@ def of_release(change: Transition) -> Effect:
         unpaid=money_or_none(view, paid.unpaid),
         disputed=money_or_none(view, disputed),
     )
+
+
+def waived_by_release(change: Transition) -> Money | None:
+    """Return the money that the released hold was waiting for, or that has gone back for the goods that now ship."""
+    view = change.before
+    if is_held_for_transfer(view) and not is_held_for_transfer(change.after):
+        return money_or_none(view, balance(view).awaited)
+    is_payment_review = any(event.reason is HoldReason.PAYMENT_REVIEW for event in change.find(HoldReleased))
+    return of_release(change).unpaid if is_payment_review else None
 
 
 def newly_owed(change: Transition) -> Money | None:

@@ -8,6 +8,7 @@ from orderwright.application.back_office.stock.count_stock import CountHistory, 
 from orderwright.application.pipeline.commands.handler import CommandHandler
 from orderwright.application.pipeline.commands.repetitions import is_callers_key, with_repetition_doubt
 from orderwright.application.pipeline.commands.result import CommandResult, Effect, refuse_doubts
+from orderwright.application.pipeline.commands.similar_skus import spelling_doubts, with_doubt
 from orderwright.application.pipeline.commands.stock_changes import needs_orders
 from orderwright.application.pipeline.commands.stock_command import BATCH_SIZE, StockBatch, StockContext
 from orderwright.application.pipeline.commands.stock_handler import StockHandler
@@ -93,16 +94,19 @@ class CountRun:
         booked = stock.booked(counts)
         _, context = stock.context(counts)
         history = CountHistory(counts, context)
+        doubts = spelling_doubts(counts, context)
         for count, earlier in zip(counts, booked, strict=True):
             if not earlier:
-                yield _assess(count, stock, history, context)
+                yield _assess(count, stock, history, context, doubts.get(count.sku))
             elif conflict := count.conflict(earlier):
                 yield CountedSku(count, refusal=CommandRefused(Text("it ", conflict)))
             else:
                 yield CountedSku(count, is_repeat=True)
 
 
-def _assess(count: CountStock, handler: StockHandler, history: CountHistory, context: StockContext) -> CountedSku:
+def _assess(
+    count: CountStock, handler: StockHandler, history: CountHistory, context: StockContext, doubt: str | None
+) -> CountedSku:
     """Return what one count would change, or why it would be refused."""
     sku = CountedSku(count)
     try:
@@ -110,7 +114,7 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, con
         assessment = history.assess(count)
         sku.recorded = assessment.comparison.recorded
         sku.difference = assessment.comparison.difference
-        plan = assessment.plan
+        plan = with_doubt(assessment.plan, doubt)
         # The time that `review` adds would hide a repetition from the handler.
         if not (is_callers_key(handler.key) or count.is_dated()):
             plan = with_repetition_doubt(replace(count, confirm=False), plan, context)

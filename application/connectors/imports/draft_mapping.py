@@ -90,8 +90,8 @@ def draft_mapping(headers: Sequence[str], rows: Sequence[Sequence[str]] = ()) ->
 
 
 def looks_like_rates(cells: Sequence[str]) -> bool:
-    """Return whether the cells are all percentages or below 1, and not all zero."""
-    return all(map(_RATE.fullmatch, cells)) and any(re.search("[1-9]", cell) for cell in cells)
+    """Return whether the cells are all percentages or below 1, and not all below 0.01, like a formula's residue."""
+    return all(map(_RATE.fullmatch, cells)) and any(re.search("[.,]0?[1-9]|[1-9].*%", cell) for cell in cells)
 
 
 def _matches(headers: Sequence[str], pattern: str) -> list[str]:

@@ -133,9 +133,8 @@ class Importer:
         for change in order.changes:
             if change.suggests_refund or not is_closed:
                 revision = order.refund_revision if change is ShopChange.PARTIALLY_REFUNDED else ""
-                self._flag(FlagShopChange(order.order_id, change=change, revision=revision), tally)
-        if not (order.changes or is_closed):
-            tally.warn(f"the order is now skipped because of its status, but {_STILL_ACTIVE}", order.order_id)
+                flag = FlagShopChange(order.order_id, change=change, revision=revision, content=order.digest)
+                self._flag(flag, tally)
 
     def _compare(self, order: ValidOrder, placed: OrderPlaced, outcome: Outcome, tally: Tally) -> Outcome:
         submission, order_id = order.submission, decode_id(placed.order_id)
@@ -165,11 +164,11 @@ class Importer:
         if not result.applied:
             return
         view = self.handler.load_order(encode_id(command.order_id)).view
-        if any(event.needs_review for event in view.process.shop_changes if event.change is command.change):
+        if view.process.shop_changes[-1].needs_review:
             advice = _SEE_CHANGES
         elif HoldPlaced.__name__ in result.events:
             advice = "its replacement is on hold; see `orderwright attention list --kind hold`"
-        elif view.placed.cash_on_delivery and not has_shipped(view):
+        elif view.placed.cash_on_delivery and not (has_shipped(view) or can_still_ship(view)):
             advice = (
                 "the customer may have paid for cancelled goods; see `orderwright attention list --kind money_owed`"
             )

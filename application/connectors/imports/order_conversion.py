@@ -5,6 +5,7 @@ The conversion rules in this module are the same for all export formats.
 
 import re
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
@@ -24,6 +25,8 @@ from orderwright.application.connectors.imports.value_parsers import assumes_day
 from orderwright.application.pipeline.amounts import SCIENTIFIC_NOTATION
 from orderwright.application.pipeline.submission import FieldError, Refusal
 from orderwright.application.pipeline.submission.schema import EMAIL_PATTERN, MAX_PARTS
+from orderwright.application.pipeline.submission.to_event import SHIPMENT_ADDRESS, shipment_hash
+from orderwright.application.pipeline.submission.totals import means_cash_on_delivery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import MAX_ID_LENGTH, validate_id
 from orderwright.domain.order.events import DUTIES_FEE
@@ -43,10 +46,6 @@ _POSSIBLE_PICKUP = re.compile(
     r"\bcollect|pick[ _-]?up|abhol|afha+l|ophalen|retrait|recog[ei]|ritiro|retirada|will call"
 )
 _POSSIBLE_EXPRESS = re.compile(r"priority|\brush|urgent|expr[eè]s|next \w+ day|(?<![-\w])([12]|one|two)[ -]?day\b")
-_CASH_ON_DELIVERY = re.compile(
-    r"\bcod\b|(cash|pay(ment)?|collect) (on|upon|at) (delivery|pick ?up|collection)|nachnahme|rembours\b|contrassegno"
-    r"|contra ?re?embolso|contra ?entrega|contre remboursement|paiement à la livraison|za pobraniem|dobírk|ramburs"
-)
 _DAMAGED = "contains U+FFFD, which replaces a character that was lost in a wrong encoding"
 _EXPRESS = re.compile(r"\bexpress|expedited|overnight|(next|same|second|2nd)[ -]?day")
 
@@ -89,6 +88,7 @@ class ShopOrder:
         changes: The changes to report with `FlagShopChange` if this skipped order was submitted earlier.
         refund_revision: The `revision` to report with a partial refund. It changes with each further refund, and is
             empty if the export does not show the refunds.
+        digest: The `content` to report with each change. It differs if the goods, the address or the status do.
         warnings: The optional values that were omitted or changed, and the readings that were assumed.
     """
 
@@ -101,6 +101,7 @@ class ShopOrder:
     skipped: SkipReason | None = None
     changes: tuple[ShopChange, ...] = ()
     refund_revision: str = ""
+    digest: str = ""
     warnings: tuple[str, ...] = ()
 
 
@@ -172,6 +173,10 @@ class ExportedOrder(ABC):
         """Return a text that changes with each refund, or "" if the export shows none."""
         return ""
 
+    def other_status(self) -> str:
+        """Return the shop's own word for a status that has the reason `OTHER_STATUS`, if the shop can choose it."""
+        return ""
+
     @abstractmethod
     def amounts(self) -> ExportedAmounts: ...
 
@@ -228,6 +233,7 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
         skipped=skipped,
         changes=_shop_changes(skipped, blocking),
         refund_revision=refund_revision,
+        digest=_digest(exported, blocking) if blocking else "",
         warnings=tuple(dict.fromkeys(warnings)),
     )
 
@@ -256,8 +262,7 @@ def mapped_service(method: str, options: ImportOptions) -> str:
 
 def _cash_on_delivery(amounts: ExportedAmounts, total: int) -> int:
     """Return what the customer of an unpaid order pays on delivery. It is 0 unless the export shows the amount."""
-    names = [re.sub("[_-]", " ", name[:200].casefold()) for name in amounts.payment_methods]
-    matches = [bool(_CASH_ON_DELIVERY.search(name)) for name in names]
+    matches = [means_cash_on_delivery(name) for name in amounts.payment_methods]
     if not any(matches):
         return 0
     if 0 < amounts.balance <= total:
@@ -268,7 +273,23 @@ def _cash_on_delivery(amounts: ExportedAmounts, total: int) -> int:
 def _shop_changes(skipped: SkipReason | None, reasons: set[SkipReason]) -> tuple[ShopChange, ...]:
     if skipped is SkipReason.FULFILLED and SkipReason.PARTIALLY_REFUNDED in reasons:
         return ShopChange.FULFILLED, ShopChange.PARTIALLY_REFUNDED
-    return (ShopChange[skipped.name],) if skipped and skipped.name in ShopChange.__members__ else ()
+    return (ShopChange.__members__.get(skipped.name, ShopChange.OTHER_STATUS),) if skipped else ()
+
+
+def _digest(exported: ExportedOrder, reasons: set[SkipReason]) -> str:
+    """Hash what decides whether and how a skipped order ships. A note, or the report of our own shipment, does not."""
+    status = exported.other_status() if SkipReason.OTHER_STATUS in reasons else None
+    units = Counter[str]()
+    try:
+        details = exported.details()
+        for line in exported.amounts().lines:
+            units[line.sku or line.name] += line.quantity
+    except CommandRefused as error:  # such as "is restocked for an item"
+        content = error.reason
+    else:
+        address = billing_address(details.ship_to) or details.ship_to  # the same in CSV and JSON, if it is usable
+        content = shipment_hash(+units, [address.get(part) for part in SHIPMENT_ADDRESS], details.shipping_method)
+    return sha256(ascii((status, content)).encode()).hexdigest()
 
 
 def _date_field(text: str, at: datetime | None, date_format: str, warnings: list[str]) -> dict[str, str]:

@@ -24,6 +24,8 @@ from orderwright.domain.errors import CommandRefused
 Cells = Sequence[str]
 
 _INTACT_ID = re.compile(r"[\w/:-]{1,64}(?<!00000)")  # a spreadsheet keeps six digits of a long number
+# Any status that `[require]` lacks holds an imported order. These words also say why, so that a refund in the shop
+# after the shipment is not paid a second time for a return.
 _OTHER_STATUSES = {
     **dict.fromkeys(("cancelled", "canceled", "storniert"), SkipReason.CANCELLED),
     **dict.fromkeys(("fulfilled", "shipped", "delivered"), SkipReason.FULFILLED),
@@ -132,6 +134,11 @@ class TableOrder(ExportedOrder):
         if not re.search("[1-9]", amount):
             return ""
         return amount.rstrip("0").removesuffix(".") if "." in amount else amount
+
+    def other_status(self) -> str:
+        cells = [(row[index].casefold(), rules) for index, rules in self._layout.statuses.items() for row in self._rows]
+        words = {word for word, rules in cells if word and rules.get(word, rules["*"]) is SkipReason.OTHER_STATUS}
+        return " ".join(sorted(words))
 
     def details(self) -> Details:
         layout, mapping, field = self._layout, self._mapping, self._fields.get

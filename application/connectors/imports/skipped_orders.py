@@ -21,7 +21,8 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, after
 from orderwright.domain.process.core.events import ShopChange
 
-_RECORDED = [change for change in ShopChange if change not in {ShopChange.UNPAID, ShopChange.EDITED}]
+_MAY_BE_UNDONE = {ShopChange.UNPAID, ShopChange.EDITED, ShopChange.OTHER_STATUS}  # such as "open", and then "paid"
+_RECORDED = [change for change in ShopChange if change not in _MAY_BE_UNDONE]
 
 
 class SkippedOrders:

@@ -19,6 +19,7 @@ from orderwright.application.support.files.csv_export import escape_formula
 from orderwright.application.support.files.csv_reader import Table
 from orderwright.application.support.files.text_files import TextLines
 from orderwright.application.support.files.xlsx_reader import XlsxLines
+from orderwright.domain.errors import CommandRefused
 
 REASON_COLUMN = "Rejection reason"
 
@@ -48,7 +49,7 @@ class TableFile(OrderFile):
             self._layout = Layout(mapping, self._header.indexes)
             rows = self._with_unambiguous_numbers(cells, text) if isinstance(text, XlsxLines) else cells
             if "total" not in mapping.order:
-                rows = self._warn_of_discount_rates(rows, table)
+                rows = self._refuse_discount_rates(rows)
             groups.load(self._keyed(rows, table))
         self.warnings = tuple(table.warnings)
         if not mapping.require and set(mapping.skip.get(SkipReason.FULFILLED, ())) <= set(mapping.optional):
@@ -76,8 +77,8 @@ class TableFile(OrderFile):
                 cells[index] = number.replace(".", self._layout.mapping.decimal or ".")
             yield line, cells
 
-    def _warn_of_discount_rates(self, rows: Rows, table: Table) -> Rows:
-        """Yield the rows, then warn of a discount column that may hold rates. A total would reveal this mistake."""
+    def _refuse_discount_rates(self, rows: Rows) -> Rows:
+        """Yield the rows, then refuse a discount column that may hold rates. A total would reveal this mistake."""
         columns = [*self._layout.order.get("discount", ()), *self._layout.line.get("discount", ())]
         samples: dict[int, set[str]] = {index: set() for index in columns}
         for line, cells in rows:
@@ -87,9 +88,10 @@ class TableFile(OrderFile):
             yield line, cells
         for index, values in samples.items():
             if looks_like_rates(list(values)):
-                table.warn(
-                    f"the values of {self._layout.names[index]} look like rates, but were read as amounts; if they "
-                    "are rates, map a column with the discount's amount instead"
+                raise CommandRefused(
+                    "its values look like rates, but a discount must be an amount; map a column with that amount "
+                    "instead. If they are amounts, also map `order.total`, which confirms them",
+                    field=self._layout.names[index],
                 )
 
     def _keyed(self, rows: Rows, table: Table) -> Iterator[tuple[str, int, bytes]]:

@@ -75,6 +75,9 @@ class WooCommerceOrder(ExportedOrder):
         refunds = self._order.array("refunds")
         return f"{len(refunds)} refunds" if refunds else ""
 
+    def other_status(self) -> str:
+        return self._order.text("status")
+
     def amounts(self) -> ExportedAmounts:
         order = self._order
         order.require("total", "line_items")

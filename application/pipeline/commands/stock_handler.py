@@ -19,6 +19,7 @@ from orderwright.application.pipeline.commands.result import (
     refuse_doubts,
     require_effect,
 )
+from orderwright.application.pipeline.commands.similar_skus import spelling_doubts, with_doubt
 from orderwright.application.pipeline.commands.stock_changes import Booking, StockAddition, StockLoss, needs_orders
 from orderwright.application.pipeline.commands.stock_command import StockBatchCommand, StockCommand, StockContext
 from orderwright.application.pipeline.engine.batch_processor import TransactionalStore
@@ -135,6 +136,8 @@ class StockHandler:
         resolved = self.resolved(parts)
         cache, context = self.context(resolved)
         planned = type(parts[0]).plan(resolved, context)
+        if doubts := spelling_doubts([part for part in resolved if not part.confirm], context):
+            planned = [with_doubt(plan, doubts.get(part.sku)) for part, plan in zip(resolved, planned, strict=True)]
         if not is_callers_key(self.key):
             planned = [with_repetition_doubt(part, plan, context) for part, plan in zip(parts, planned, strict=True)]
         plans = list(zip(planned, metas, strict=True))

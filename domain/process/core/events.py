@@ -256,11 +256,13 @@ class ShopChange(StrEnum):
     PARTIALLY_FULFILLED = "partially_fulfilled"
     UNPAID = "unpaid"
     EDITED = "edited"
+    OTHER_STATUS = "other_status"
 
     @property
     def label(self) -> str:
         """The words that complete "the order was"."""
-        return "marked as unpaid" if self is ShopChange.UNPAID else self.replace("_", " ")
+        labels = {ShopChange.UNPAID: "marked as unpaid", ShopChange.OTHER_STATUS: "set to a status that does not ship"}
+        return labels.get(self, self.replace("_", " "))
 
     @property
     def suggests_refund(self) -> bool:
@@ -272,14 +274,18 @@ class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     """The order changed in the shop after its import. `revision` is a hash that distinguishes one edit from another.
 
     `needs_review` says whether the change appears in the needs-attention list. It is false if the shop issued a refund
-    after all goods had shipped.
+    after all goods had shipped, or if the event only adds the `digest` to a known change. That is a hash of the order
+    as the shop exported it, which a release of the hold approves.
     """
+
+    SCHEMA = 2
 
     change: ShopChange
     revision: str
     by: str
     at: datetime
     needs_review: bool = True
+    digest: str = ""
 
     def _summary(self) -> str:
         return f"{self.change.label} in the shop"

@@ -74,23 +74,23 @@ def _surplus_items(view: OrderView) -> Iterator[Item]:
 
 
 def unexpected_box_items(view: OrderView) -> Iterator[Item]:
-    for number in view.fulfillments:
+    for number, parcel in view.fulfillments.items():
         for key, box in boxes.unexpected_boxes(view, number).items():
             report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT)
             name = f"{box.box} ({box.tracking})" if box.tracking else box.box
+            is_whole = box.kind == "box"
+            problem = f"does not match parcel {number}: it has " if is_whole else "has shipped, but it also has "
+            actions: tuple[Action, ...] = (dismiss_action(view, key),)
+            if is_whole or not parcel.has_left():
+                actions = (replace(report, needs_tracking=is_whole and bool(box.tracking), then_dismiss=True), *actions)
             yield Item(
                 kind=Kind.PARCEL_CHECK,
                 key=key,
                 tag=f"unexpected box of parcel {number}",
-                problem=Text(
-                    f"The warehouse's box {name} does not match parcel {number}: it has ", format_units(box.units)
-                ),
+                problem=Text(f"The warehouse's box {name} {problem}", format_units(box.units)),
                 action="Ask the warehouse what left. Report the ordered goods that are not recorded as shipped, and "
                 "count the stock of any others. Then dismiss this item, so that the order can request shipments again.",
-                actions=(
-                    replace(report, needs_tracking=bool(box.tracking), then_dismiss=True),
-                    dismiss_action(view, key),
-                ),
+                actions=actions,
             )
 
 

@@ -33,6 +33,7 @@ from orderwright.application.back_office.stock.stock_csv import (
     skip_totals,
 )
 from orderwright.application.pipeline.commands.result import SUMMARY_LINES, EffectChanged
+from orderwright.application.pipeline.commands.similar_skus import spelling_doubts
 from orderwright.application.pipeline.commands.stock_command import (
     BATCH_SIZE,
     StockBatch,
@@ -235,7 +236,11 @@ class StockLines:
                 has_warning or any(line.change for line in lines) or starts_tracking(counts, stock)
             )
             return book
-        execute = partial(handler.execute, StockBatch(commands), actor=actor, key=key)
+        doubts = spelling_doubts(resolved, stock)
+        for line, command in zip(lines, resolved, strict=True):
+            line.doubt = doubts.get(command.sku, "")
+        reviewed = [replace(command, confirm=bool(line.doubt)) for line, command in zip(lines, commands, strict=True)]
+        execute = partial(handler.execute, StockBatch(reviewed), actor=actor, key=key)
         effect = execute(dry_run=True).effect
         new = []
         for line, command, earlier in zip(lines, resolved, stock_handler.booked(commands), strict=True):

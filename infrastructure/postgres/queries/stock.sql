@@ -45,6 +45,13 @@ WITH RECURSIVE found(stream, version) AS ( -- one index lookup per stream; '.' f
     WHERE n.stream > 'stock-')
 SELECT stream, version FROM found WHERE version > 0
 
+-- name: skus_like
+-- The expression and the conditions are those of the index events_by_sku_spelling.
+SELECT split_part(e.stream, '+', 2) FROM events e
+WHERE e.version = 1 AND e.stream > 'stock-' AND e.stream < 'stock.'
+  AND ltrim(lower(split_part(e.stream, '+', 2)), '0')
+    = ANY (ARRAY(SELECT ltrim(lower(sku COLLATE "C"), '0') FROM unnest(%(skus)b::text[]) AS sku))
+
 -- name: moved_by
 SELECT s.stream
 FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)

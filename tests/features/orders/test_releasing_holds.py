@@ -55,16 +55,23 @@ def test_repeating_the_release_of_a_chosen_hold_changes_nothing(shop, command):
     assert holds(shop) == ["AWAITING_PAYMENT"]
 
 
+@pytest.mark.parametrize("fields", [{}, {"reason": HoldReason.AWAITING_PAYMENT}, {"name": "AWAITING_PAYMENT"}])
+def test_a_release_without_the_transfer_needs_confirmation_and_names_the_open_amount(shop, fields):
+    shop.do(c.CollectPayment("o1", how="elsewhere", amount=500))
+    error = refusal(shop, c.ReleaseOrder("o1", **fields))
+    assert (error.code, [value.amount for value in error.values]) == ("confirmation_required", [1090])
+
+
 def test_a_repeated_release_needs_confirmation_to_end_a_later_hold(shop):
-    shop.do(c.ReleaseOrder("o1"))
+    shop.do(c.ReleaseOrder("o1", confirm=True))
     shop.handler.execute(c.HoldOrder("o1", note="check the address"), actor="colleague")
     assert refusal(shop, c.ReleaseOrder("o1")).code == "confirmation_required"
     assert shop.do(c.ReleaseOrder("o1", confirm=True)).applied
 
 
 def test_a_release_that_names_no_hold_needs_confirmation_only_for_a_day_after_another(shop):
-    shop.do(c.HoldOrder("o1"))
-    shop.do(c.ReleaseOrder("o1", name="OTHER"))
+    shop.do(c.ReleaseOrder("o1", confirm=True))
+    shop.handler.execute(c.HoldOrder("o1"), actor="colleague")
     assert refusal(shop, c.ReleaseOrder("o1")).code == "confirmation_required"
     assert shop.do(c.ReleaseOrder("o1"), key="new", dry_run=True).applied
     shop.advance(hours=25)

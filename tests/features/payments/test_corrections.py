@@ -112,7 +112,7 @@ def test_an_unshipped_order_waits_for_its_transfer_again_with_a_new_deadline(sho
 def test_an_order_that_has_shipped_or_was_released_unpaid_is_not_held(shop, was_released):
     shop.order(CUPS, payment=None, **TRANSFER)
     if was_released:
-        shop.do(c.ReleaseOrder(ORDER))
+        shop.do(c.ReleaseOrder(ORDER, confirm=True))
     pay(shop)
     if not was_released:
         shop.ship()

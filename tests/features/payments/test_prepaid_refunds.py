@@ -561,7 +561,7 @@ def test_goods_that_ship_after_a_restore_has_lost_their_cancellation_are_a_short
 def test_the_advice_deducts_the_refund_of_a_lost_parcel_whose_shipment_was_reported_late(shop):
     shop.provider.refund(submit(shop), 6000)
     shop.do(SyncPayment("o1"))
-    shop.release()
+    shop.release(confirm=True)
     shop.ship(outcome="lost")
     [item] = [item for item in order_items(shop.view("o1")) if item.kind == "undelivered"]
     assert item.actions[0].earlier_refunds == "deduct"

@@ -102,7 +102,7 @@ def test_a_download_waits_for_the_transfer(shop, first):
 
 def test_a_released_order_ships_and_still_awaits_the_money(shop):
     place(shop, TRANSFER, (CUPS, POT | {"digital": True}))
-    shop.release()
+    shop.release(confirm=True)
     shop.ship()
     assert shop.view("o1").order.closed == "delivered"
     assert money(shop).awaited == 4390

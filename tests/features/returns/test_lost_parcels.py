@@ -258,7 +258,7 @@ def test_only_the_refund_after_the_shipment_is_deducted(stocked):
 def test_a_goodwill_refund_of_a_prepayment_does_not_cover_a_later_parcel(prepaid, at_provider, lines, total):
     if at_provider:
         refund_at_stripe(prepaid, 1200)
-        prepaid.release()
+        prepaid.release(confirm=True)
     else:
         prepaid.do(c.RefundOrder("o1", amount=1200))
     prepaid.ship(outcome="lost", lines=lines)

@@ -66,6 +66,11 @@ class MemoryStock:
     def versions(self) -> Mapping[str, int]:
         return {row.stream: row.version for row in self._all_events()}
 
+    def skus_like(self, skus: Collection[str]) -> Collection[str]:
+        wanted = {sku.lower().lstrip("0") for sku in skus}
+        known = {warehouse_and_sku(stream)[1] for stream in self.versions()}
+        return {sku for sku in known if sku.lower().lstrip("0") in wanted}
+
     def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
         rows = [row for row in self._read(dict.fromkeys(streams, 0)) if row.recorded_at <= time]
         moved = {row.stream for row in rows if movements(row.event) or getattr(row.event, "origin", "")}

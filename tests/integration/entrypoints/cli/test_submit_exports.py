@@ -284,9 +284,51 @@ def test_mappings_with_different_shop_names_keep_identical_orders_apart(submit, 
 
 def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, submit, tmp_path):
     submit(shopify_rows())
-    for changes, code in (({"Lineitem sku": ""}, 1), ({"Financial Status": "disputed"}, 0)):
-        path = write_rows(tmp_path / "later", shopify_rows(changes))
-        assert "version imported earlier is still active" in operator.run(f"submit {path}", code).stderr
+    path = write_rows(tmp_path / "later", shopify_rows({"Lineitem sku": ""}))
+    assert "version imported earlier is still active" in operator.run(f"submit {path}", 1).stderr
+
+
+def test_an_order_that_stops_qualifying_is_held_once_for_each_status(operator, submit):
+    assert submit(shopify_rows({"Financial Status": "offen"})) == {"skipped": {"other_status": 1}}
+    assert submit(shopify_rows()) == {"accepted": 1}
+    assert submit(shopify_rows({"Financial Status": "in Prüfung"}))["flagged"] == 1
+    operator.run("orders release '#1051'")
+    assert "flagged" not in submit(shopify_rows({"Financial Status": "In Prüfung", "Notes": "called"}))
+    assert submit(shopify_rows({"Financial Status": "erstattet"}))["flagged"] == 1
+    assert shipments(operator) == []
+
+
+def test_an_unknown_status_after_the_shipment_is_expected(operator, submit):
+    submit(shopify_rows())
+    assert shipments(operator)
+    assert "flagged" not in submit(shopify_rows({"Fulfillment Status": "versendet"}))
+    assert operator.items() == []
+
+
+def graphql_order(status, units=None, **changes):
+    order, *lines = map(json.loads, (SAMPLES / "shopify-bulk.jsonl").read_text(encoding="utf-8").splitlines())
+    line = max(lines, key=lambda line: line["quantity"])
+    if units is not None:
+        order["currentSubtotalLineItemsQuantity"] -= line["quantity"] - units
+        line |= {"currentQuantity": units, "unfulfilledQuantity": units}
+    return order | {"lineItems": {"nodes": lines}, "displayFinancialStatus": status, **changes}
+
+
+@pytest.mark.parametrize("status", ["PARTIALLY_REFUNDED", "PENDING", "DISPUTED"])
+@pytest.mark.parametrize("has_digest", [True, False], ids=["", "flagged by 0.12.0"])
+def test_a_released_order_is_held_again_only_if_its_export_changes(operator, submit, status, has_digest):
+    submit(graphql_order("PAID"))
+    exported = from_shopify(graphql_order(status))
+    if has_digest:
+        assert submit(graphql_order(status))["flagged"] == 1
+    else:
+        Client.from_runtime(operator.runtime).execute(FlagShopChange(exported.order_id, change=exported.changes[0]))
+    operator.run(f"orders release '{exported.order_id}'")
+    for note in ("", "called"):
+        assert "flagged" not in submit(graphql_order(status, note=note))
+    assert len(operator.items()) == 1
+    assert submit(graphql_order(status, units=1))["flagged"] == 1
+    assert shipments(operator) == []
 
 
 def test_the_rejects_file_can_be_submitted(operator, submit, tmp_path):

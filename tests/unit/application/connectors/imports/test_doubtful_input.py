@@ -2,6 +2,7 @@
 
 import json
 import zipfile
+from contextlib import nullcontext
 from datetime import UTC, date
 from decimal import Decimal
 
@@ -13,9 +14,7 @@ from openpyxl.worksheet._reader import WorkSheetParser
 
 from orderwright import CommandRefused, Refusal
 from orderwright.application.connectors.imports.draft_mapping import draft_mapping
-from orderwright.application.connectors.imports.mapping import parse_mapping
-from orderwright.application.connectors.imports.open_file import UnknownTableError, open_order_file
-from orderwright.application.connectors.imports.order_conversion import ImportOptions
+from orderwright.application.connectors.imports.open_file import UnknownTableError
 from orderwright.application.connectors.imports.value_parsers import assumes_day_first, parse_date
 from orderwright.imports import from_shopify, from_shopify_csv, from_woocommerce
 from tests.kit.corpus import VALID_ORDER
@@ -203,8 +202,17 @@ def test_a_discount_rate_is_not_taken_for_an_amount(path, discount, is_rate):
     with pytest.raises(UnknownTableError) as unknown:
         read(path)
     assert ('\ndiscount = "Discount"' not in unknown.value.draft) == is_rate
-    with open_order_file(path, ImportOptions(), mapping=parse_mapping(MAPPING.encode(), "mapping")) as file:
-        assert ("look like rates" in str(file.warnings)) == is_rate
+    with pytest.raises(CommandRefused, match="Discount: .* look like rates") if is_rate else nullcontext():
+        assert read(path, MAPPING).report.accepted == 2
+
+
+def test_a_total_confirms_a_small_discount(path):
+    write_rows(path, [ROW | {"Discount": "0.15", "Total": "9.85"}])
+    assert read(path, MAPPING.replace("order = {", 'order = {total = "Total", ')).totals == {"EUR": 985}
+
+
+def test_a_product_whose_name_is_a_number_is_no_part_of_the_quantity(path):
+    assert read(write_rows(path, shopify_rows({"Lineitem name": "501"}))).report.accepted == 1
 
 
 def test_a_lost_character_is_replaced_in_a_name_but_not_in_a_sku():

@@ -209,7 +209,11 @@ ROWS = [
     ),
     Row(then(delivered, REFUND), c.ResendEmail("o1", number=1), {"number": 2}),
     Row(picking, c.ChangePaymentToken("o1", token="tok_a"), {"token": "tok_b"}),
-    Row(picking, c.FlagShopChange("o1", change="edited", revision="1"), {"change": "cancelled", "revision": "2"}),
+    Row(
+        picking,
+        c.FlagShopChange("o1", change="edited", revision="1", content="a"),
+        {"change": "cancelled", "revision": "2", "content": "b"},
+    ),
     Row(
         with_steps,
         c.CompleteStep("o1", name="erp", data={"number": 1}),

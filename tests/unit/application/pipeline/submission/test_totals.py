@@ -133,3 +133,15 @@ def test_stating_the_parts_of_tax_and_discount_does_not_change_the_content_hash(
     order = {"lines": lines(1000), "shipping": 100, "tax": 50, "discount": 100, "total": 1050}
     parts = {"lines": [lines(1000)[0] | {"added_tax": 50}], "shipping_discount": 100, "tax_in_total": 50}
     assert placed(**order | parts).content_hash == placed(**order).content_hash
+
+
+@pytest.mark.parametrize("name", ["Cash on delivery", "COD", "cash_on_delivery", "Nachnahme (DHL)"])
+@pytest.mark.parametrize("is_paid_later", [False, True])
+def test_a_part_that_is_named_cash_on_delivery_needs_the_amount_to_collect(name, is_paid_later):
+    settled = [{"by": name, "amount": 100, "paid_later": is_paid_later}]
+    assert reason(settled=settled).startswith("cash_on_delivery: is missing")
+    assert placed(settled=settled, cash_on_delivery=100).cash_on_delivery == 100
+
+
+def test_the_name_of_an_imported_shop_is_no_cash_on_delivery():
+    assert placed(shop="Cape Cod Gifts", settled=[{"by": "Cape Cod Gifts", "amount": 100}]).cash_on_delivery == 0
