@@ -31,12 +31,13 @@ def rule_holds(order: Order) -> list[RuleHold]:
     return [_as_requested(hold) for hold in order.all_holds if hold.rule_reason]
 
 
-def approved_holds(order: Order) -> list[RuleHold]:
-    """Return the rule's holds that staff have released for the order as it is now, or with more units.
+def covered_holds(order: Order) -> list[RuleHold]:
+    """Return the rule's holds that are active, or were released for the order as it is now or with more units.
 
     For example, the release of one knife to Switzerland covers neither a second knife nor an address in the US.
     """
-    return [_as_requested(each.hold) for each in order.approvals if each.rule_input == order.rule_input()]
+    released = [each.hold for each in order.approvals if each.rule_input == order.rule_input()]
+    return [_as_requested(hold) for hold in (*order.holds.values(), *released) if hold.rule_reason]
 
 
 def generated_name(order: Order, reason: HoldReason) -> str:

@@ -26,6 +26,7 @@ LineField = Literal[
     "fulfillment_status", "shipping", "shipping_tax", "shipping_discount", "fee", "fee_tax",
 ]
 # fmt: on
+_FREE_TEXT: tuple[OrderField, ...] = ("note", "gift_message", "tags", "channel")
 AddressField = Literal["name", "company", "street", "street2", "city", "region", "postal_code", "country"]
 Strings = Annotated[
     list[str], Field(min_length=1), BeforeValidator(lambda value: [value] if isinstance(value, str) else value)
@@ -45,6 +46,7 @@ class TableMapping(BaseModel):
     sheet: str = ""
     tax_included: bool | None = None
     tax_added_in: list[str] = []
+    discounts_are_amounts: bool = False
     fill_down: bool = False
     literal_quotes: bool = False
     pickup_without_address: bool = False
@@ -62,6 +64,7 @@ class TableMapping(BaseModel):
         """Return every column that the mapping names."""
         mapped = [*self.order.values(), *self.line.values(), *self.ship_to.values(), *self.bill_to.values()]
         groups = [*mapped, *self.fees.values(), list(self.require), *map(list, self.skip.values())]
+        texts = [self.order.get(field, ()) for field in _FREE_TEXT] + [self.line.get("text", ())]
         return [
             Column(
                 name,
@@ -69,6 +72,7 @@ class TableMapping(BaseModel):
                 numeric=name in self.line["quantity"],
                 exact=True,
                 is_sku=name in self.line.get("sku", ()),
+                is_free_text=any(name in names for names in texts),
             )
             for name in dict.fromkeys(name for names in groups for name in names)
         ]

@@ -174,7 +174,7 @@ class ExportedOrder(ABC):
         return ""
 
     def other_status(self) -> str:
-        """Return the shop's own word for a status that has the reason `OTHER_STATUS`, if the shop can choose it."""
+        """Return the shop's own word for a status that has the reason `OTHER_STATUS`."""
         return ""
 
     @abstractmethod
@@ -273,6 +273,8 @@ def _cash_on_delivery(amounts: ExportedAmounts, total: int) -> int:
 def _shop_changes(skipped: SkipReason | None, reasons: set[SkipReason]) -> tuple[ShopChange, ...]:
     if skipped is SkipReason.FULFILLED and SkipReason.PARTIALLY_REFUNDED in reasons:
         return ShopChange.FULFILLED, ShopChange.PARTIALLY_REFUNDED
+    if skipped is SkipReason.PARTIALLY_FULFILLED and (others := reasons - {skipped}):  # the part may be our own parcel
+        return ShopChange.PARTIALLY_FULFILLED, *_shop_changes(min(others, key=list(SkipReason).index), others)
     return (ShopChange.__members__.get(skipped.name, ShopChange.OTHER_STATUS),) if skipped else ()
 
 
@@ -280,16 +282,18 @@ def _digest(exported: ExportedOrder, reasons: set[SkipReason]) -> str:
     """Hash what decides whether and how a skipped order ships. A note, or the report of our own shipment, does not."""
     status = exported.other_status() if SkipReason.OTHER_STATUS in reasons else None
     units = Counter[str]()
+    address: Mapping[str, str] = {}
+    method = problem = ""
     try:
         details = exported.details()
+        address = billing_address(details.ship_to) or details.ship_to  # the same in CSV and JSON, if it is usable
+        method = details.shipping_method
         for line in exported.amounts().lines:
             units[line.sku or line.name] += line.quantity
     except CommandRefused as error:  # such as "is restocked for an item"
-        content = error.reason
-    else:
-        address = billing_address(details.ship_to) or details.ship_to  # the same in CSV and JSON, if it is usable
-        content = shipment_hash(+units, [address.get(part) for part in SHIPMENT_ADDRESS], details.shipping_method)
-    return sha256(ascii((status, content)).encode()).hexdigest()
+        problem = error.reason
+    shipment = shipment_hash(+units, [address.get(part) for part in SHIPMENT_ADDRESS], method)
+    return sha256(ascii((status, shipment, problem)).encode()).hexdigest()
 
 
 def _date_field(text: str, at: datetime | None, date_format: str, warnings: list[str]) -> dict[str, str]:

@@ -72,6 +72,10 @@ class ShopifyOrder(ExportedOrder):
         refunds = self._order.array("refunds")
         return f"{len(refunds)} refunds" if refunds else ""
 
+    def other_status(self) -> str:
+        words = {self._order.text(key).lower() for key in ("financial_status", "fulfillment_status")}
+        return " ".join(sorted(words - _FINANCIAL_STATUSES.keys() - _FULFILLMENT_STATUSES.keys()))
+
     def amounts(self) -> ExportedAmounts:
         order, items = self._order, self._order.children("line_items")
         order.require("total_price", "line_items")

@@ -66,6 +66,9 @@ class GraphqlOrder(ExportedOrder):
     def skip_reasons(self) -> set[SkipReason]:
         return self._rest.skip_reasons()
 
+    def other_status(self) -> str:
+        return self._rest.other_status()
+
     def amounts(self) -> ExportedAmounts:
         order = self._order
         for name in ("lineItems", "shippingLines"):

@@ -48,7 +48,7 @@ class TableFile(OrderFile):
         with table.open(text, literal_quotes=mapping.literal_quotes) as (self._header, cells):
             self._layout = Layout(mapping, self._header.indexes)
             rows = self._with_unambiguous_numbers(cells, text) if isinstance(text, XlsxLines) else cells
-            if "total" not in mapping.order:
+            if not ("total" in mapping.order or mapping.discounts_are_amounts):
                 rows = self._refuse_discount_rates(rows)
             groups.load(self._keyed(rows, table))
         self.warnings = tuple(table.warnings)
@@ -90,7 +90,7 @@ class TableFile(OrderFile):
             if looks_like_rates(list(values)):
                 raise CommandRefused(
                     "its values look like rates, but a discount must be an amount; map a column with that amount "
-                    "instead. If they are amounts, also map `order.total`, which confirms them",
+                    "instead. If they are amounts, map `order.total` or set `discounts_are_amounts = true` in the mapping",
                     field=self._layout.names[index],
                 )
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any
 
-from orderwright.application.back_office.orders.commands import ReleaseOrder
+from orderwright.application.back_office.orders.commands import CancelOrder, ReleaseOrder
 from orderwright.application.connectors.shops.api import OrderSnapshot
 from orderwright.application.connectors.shops.line_matching import match_edited_lines, match_file_lines, shop_line_id
 from orderwright.application.pipeline.commands.command import CommandContext, OrderCommand
@@ -23,6 +23,7 @@ from orderwright.domain.process.core.shop_connection import (
     ShopOrderRead,
     ShopShipment,
 )
+from orderwright.domain.process.shipping.boxes import unexpected_box_doubts
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_key, open_conflicts
 from orderwright.domain.values import Units, by_line, common_units
 
@@ -60,7 +61,9 @@ class Draft:
         return after(self.view, ((process_stream(self.view.order_id), (read,)),))
 
     def run(self, kind: type[OrderCommand], **arguments: Any) -> CommandRefused | None:  # noqa: ANN401 - its fields
-        """Add the events of a command, or return its refusal."""
+        """Add the events of a command, or return its refusal. Nobody can confirm a doubt about goods that may have left."""
+        if kind is CancelOrder and (doubts := unexpected_box_doubts(self.view)):
+            return CommandRefused(doubts[0])
         try:
             self.add(kind(self.order_id, **arguments).decide(self.view, self.context))
         except CommandRefused as refusal:

@@ -41,7 +41,7 @@ class Column:
     are always an error. An `exact` column also compares the text in brackets, as in `City (Shipping)`. If no other
     header matches, the first of the `fallbacks` that the file has is used. With `takes_first`, several matches are no
     error. `header` is the header that the user has named with the CLI's `option`, and replaces all others. With
-    `is_sku`, a workbook must display each cell as its value.
+    `is_sku`, a workbook must display each cell as its value. With `is_free_text`, any cell may be empty.
     """
 
     name: str
@@ -54,6 +54,7 @@ class Column:
     option: str = ""
     header: str = ""
     is_sku: bool = False
+    is_free_text: bool = False
 
     def named(self, header: str, *, option: str) -> "Column":
         """Return the column as one that the user can name. An empty `header` leaves the usual ones."""
@@ -157,7 +158,8 @@ class Table:
             if literal_quotes and header.delimiter == "\t":
                 lines = (_escape_quotes(line, len(header.names)) for line in lines)
             records = self._complete(header, self._records(header, lines), text, allow_footnote=allow_footnote)
-            required = {header.indexes[column.name] for column in self._columns if column.required}
+            filled = [column for column in self._columns if column.required and not column.is_free_text]
+            required = {header.indexes[column.name] for column in filled}
             yield header, self._without_suffixes(header, _aligned(header, records, required, self._at))
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None

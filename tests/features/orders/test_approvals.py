@@ -67,3 +67,10 @@ def test_a_release_covers_a_change_during_the_hold(shop):
     assert shop.holds() == []
     shop.do(move(ZURICH))
     assert len(shop.holds()) == 1
+
+
+def test_an_edit_with_a_payment_leaves_one_hold_on_a_held_order(shop):
+    shop.do(move(BOSTON))
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=1000)], payment="tok_other"))
+    release(shop)
+    assert (shop.holds(), shop.dead_letters(), shop.view("o1").order.edits[0].status) == ([], {}, "applied")

@@ -127,3 +127,11 @@ def test_a_refund_at_the_gateway_lowers_the_sales_while_an_excess_is_owed():
     account = run("prepaid gift_card: ship; overpay 900; goodwill")
     rows = [(entry.amounts.total, entry.refunded, entry.repaid) for entry in journal(account.shop)[1:]]
     assert rows == [(-GOODWILL, GOODWILL, 0), (0, 0, 900)]
+
+
+def test_an_order_is_paid_once_the_excess_over_its_edited_total_is_repaid(shop):
+    shop.order(CUPS, payment=None, **TRANSFER)
+    shop.do(c.EditOrder(ORDER, remove={1: 1}))
+    shop.do(payment(3890, 500))
+    shop.do(c.SettleMoneyOwed(ORDER, item=money_owed(shop.view(ORDER))[0].key, note="paid by transfer"))
+    assert payment_status(shop) == "paid"

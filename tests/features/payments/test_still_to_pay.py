@@ -394,3 +394,15 @@ def test_the_email_about_a_repayment_mentions_no_bank_statement(shop, inbox, is_
     shop.do(c.SettleMoneyOwed("o1", item="outside-500", note="repaid"))
     assert "statement" not in email(inbox, "refund")
     assert "questions about this refund" in email(inbox, "refund")
+
+
+@pytest.mark.parametrize("name", ["Cash on delivery", "COD"])
+def test_an_edit_that_names_cash_on_delivery_is_collected_or_refused(shop, name):
+    cups = {"sku": "cup", "quantity": 4, "amount": 4000}
+    add = [c.NewLine(sku="cup", quantity=1, amount=1000)]
+    shop.order(cups, payment=None, **CASH)
+    shop.do(c.EditOrder("o1", add=add, paid_by=name))
+    assert shop.view("o1").placed.cash_on_delivery == 5390
+    shop.order(cups, order_id="o2")
+    with pytest.raises(CommandRefused, match="no parcel can collect"):
+        shop.do(c.EditOrder("o2", add=add, paid_by=name))

@@ -339,3 +339,14 @@ def test_an_open_second_pick_holds_the_order_because_it_may_have_changed(start, 
             shop.do(ReleaseOrder("o1", reason=shop.holds()[0]))
         history.finish()
         history.assert_settled(left=Counter(cup=2, pot=1))
+
+
+def test_a_flyer_in_a_lost_box_asks_nobody(start, how):
+    history = start()
+    history.send(cup=3, pot=1, poll=False)
+    [pick] = history.warehouses["logistics"].picks.values()
+    [box] = pick.boxes
+    pick.boxes = (structs.replace(box, units=(*box.units, Units(line=0, sku="flyer", quantity=1))),)
+    history.poll()
+    for _ in history.restores(how):
+        assert (history.shop.amounts("captures"), history.shop.items()) == ([6499], [])

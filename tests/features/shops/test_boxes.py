@@ -92,3 +92,13 @@ def test_a_part_of_a_bundle_counts_once_if_it_gets_its_first_number_later(shop, 
         assert (shop.fake.reports(order), shop.fake.state(order)) == ([], "open")
         ship(shop, service, {"CUP": 1})
     assert (shop.fake.reports(order), shop.problems()) == ([("T2", {"SET": 1})], [])
+
+
+def test_a_cancellation_in_the_shop_waits_for_staff_while_a_box_is_unexplained(shop, service):
+    order = shop.order({"CUP": 2})
+    ship(shop, service, {"MUG": 2})
+    shop.fake.cancel(order)
+    shop.settle()
+    assert shop.view(order).order.cancelled == ()
+    assert shop.view(order).order.holds
+    assert any("may have left" in item.problem for item in shop.items(order))

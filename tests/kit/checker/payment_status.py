@@ -271,8 +271,7 @@ def _status(model: OrderModel, events: list[Event], paid: int, returned: int, aw
     has_failed = model.outcome in {"cancelled", "undelivered"}
     if (awaited or (is_unpaid_in_shop and not has_failed)) and (authorizations or is_released or model.outcome):
         return "partially_paid" if paid > returned else "awaiting_payment"
-    [submitted] = _own(events, "OrderPlaced")
-    if paid and returned > ignored and paid - returned < max(total, submitted["total"]["amount"]):
+    if paid and returned > ignored and paid - returned < total:
         return "refunded" if returned >= paid else "partially_refunded"
     if not is_used and not is_released and (authorizations or not model.outcome):
         return "authorized" if authorizations else "none"

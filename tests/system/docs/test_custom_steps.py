@@ -152,7 +152,7 @@ def test_the_preview_lists_the_orders_that_would_be_treated_differently(pipeline
     output = run_cli(*documented, "--from", "2020-01-01", "--step", "shop_steps:engraving", "-o", "jsonl")
     rows = [json.loads(line) for line in output.splitlines() if line.startswith("{")]
     assert [(row["order_id"], row["change"], row["name"], row["reason"]) for row in rows] == [
-        ("K", "hold added", "", "Check the import rules for knives in AT"),
+        ("K", "hold added", "", "Check the import rules for knives"),
         ("K", "step added", "engraving", ""),
     ]
     assert all(text in output for text in ("1 of 3 orders", "hold added: 1", "not compared (no fraud check): 1"))

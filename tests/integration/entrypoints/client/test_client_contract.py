@@ -504,6 +504,7 @@ def test_an_edit_is_previewed_applied_once_and_then_a_conflict(client, shop, dat
         remove={1: 1},
         payment="tok_second",
         revision=before.revision,
+        confirm=True,  # the SKUs are unknown
     )
     preview = client.execute(edit, dry_run=True).effect
     assert [(line.number, line.sku, line.amount) for line in preview.added] == [(3, "lid/1:2", 3000), (4, "vase", 900)]

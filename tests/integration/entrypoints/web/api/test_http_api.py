@@ -217,7 +217,7 @@ def test_an_edit_needs_the_payments_scope_only_for_a_second_payment(api):
     assert edit(json={"swap": [{"line": 1, "sku": "LID", "price": 700}]}).status == 422
     conflict = edit(json={"swap": [{"line": 1, "sku": "LID"}], "revision": 7}, token=token)
     assert (conflict.status, conflict.json()["type"]) == (409, "urn:orderwright:problem:order-changed")
-    assert edit(json={"swap": [{"line": 1, "sku": "LID"}], "revision": 1}, token=token).status == 200
+    assert edit(json={"swap": [{"line": 1, "sku": "LID"}], "revision": 1, "confirm": True}, token=token).status == 200
     assert "409" in api.send("GET", "/openapi.json").json()["paths"]["/orders/{order_id}/edit"]["post"]["responses"]
 
 

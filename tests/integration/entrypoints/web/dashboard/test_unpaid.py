@@ -90,7 +90,7 @@ def test_a_waiting_transfer_needs_no_attention_but_a_hold_without_a_deadline_doe
     assert not shop.rows("/orders?stuck=1")
     assert 'class="status moves">Waiting for an advance payment of €24.99' in shop.html("o/2")
     assert shop.main_actions("o/2") == ["Record payment"]
-    shop.do(c.ReleaseOrder("o/2"))
+    shop.do(c.ReleaseOrder("o/2", confirm=True))
     shop.do(c.HoldOrder("o/2", reason=HoldReason.AWAITING_PAYMENT))
     assert len(shop.rows("/orders?stuck=1")) == 1
 

@@ -39,7 +39,7 @@ def test_refunded_goods_ship_unpaid(shop, refunded, paid, unpaid):
     assert f"{unpaid} unpaid" in item.action
     assert "orders cancel" in item.command
     expected = f"{paid}ship goods worth {unpaid} unpaid (refunded or charged back)"
-    assert effect(shop, ReleaseOrder) == effect(shop, ShipParcel) == expected
+    assert effect(shop, ReleaseOrder, confirm=True) == effect(shop, ShipParcel) == expected
     assert shop.kept() == TOTAL - refunded
 
 

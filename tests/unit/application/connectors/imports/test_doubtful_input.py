@@ -206,9 +206,17 @@ def test_a_discount_rate_is_not_taken_for_an_amount(path, discount, is_rate):
         assert read(path, MAPPING).report.accepted == 2
 
 
-def test_a_total_confirms_a_small_discount(path):
+def test_a_quantity_with_a_thousands_separator_before_a_mapped_note_refuses_the_file(path):
+    row = {name: value for name, value in ROW.items() if name != "Qty"} | {"Qty": 1, "Note": 200}
+    write_rows(path, [row, row | {"Order": "A2", "Note": "call first"}])
+    with pytest.raises(CommandRefused, match="line 2: the comma in 1,200"):
+        read(path, MAPPING.replace("order = {", 'order = {note = "Note", '))
+
+
+def test_a_total_or_the_mapping_confirms_a_small_discount(path):
     write_rows(path, [ROW | {"Discount": "0.15", "Total": "9.85"}])
     assert read(path, MAPPING.replace("order = {", 'order = {total = "Total", ')).totals == {"EUR": 985}
+    assert read(path, "discounts_are_amounts = true" + MAPPING).totals == {"EUR": 985}
 
 
 def test_a_product_whose_name_is_a_number_is_no_part_of_the_quantity(path):
@@ -265,3 +273,20 @@ def test_an_empty_range_is_not_parsed(path, monkeypatch, cell):
     result = read(path, MAPPING)
     assert (result.totals, result.report.first_refused[0].line) == ({"EUR": 1000}, 20_000)
     assert len(parsed) < 100
+
+
+@pytest.mark.parametrize(("status", "change"), [("pending", "unpaid"), ("disputed", "other_status")])
+def test_a_partial_shipment_hides_no_other_status(status, change):
+    order = shopify_order(fulfillment_status="partial", financial_status=status)
+    assert from_shopify(order).changes == ("partially_fulfilled", change)
+
+
+def test_the_digest_of_a_skipped_order_changes_with_its_status_and_address():
+    restocked = {"Financial Status": "partially_refunded", "Lineitem fulfillment status": "restocked"}
+    results = [
+        from_shopify(shopify_order(financial_status="disputed")),
+        from_shopify(shopify_order(fulfillment_status="on_hold")),
+        from_shopify_csv(shopify_rows(restocked)),
+        from_shopify_csv(shopify_rows(restocked | {"Shipping City": "York"})),
+    ]
+    assert len({result.digest for result in results}) == len(results)
