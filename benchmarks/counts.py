@@ -34,7 +34,7 @@ BOUNDS = {
     "full batch: commits per order": 0.075,
     "tracking file: statements per row": 0.2,
     "API: statements per shipment": 10.1,
-    "API: statements per receipt": 14.1,
+    "API: statements per receipt": 15.1,  # the SKUs are new, so one statement looks for other spellings
     "API: statements per count": 17.1,
 }
 # Modules keep references to `time.monotonic`, so the replacement must precede their import.
