@@ -213,9 +213,13 @@ class CountHistory:
 
         A count that includes the picked units can still lack a warehouse service's box, unless its departure time
         corrects the count. No parcel is exempt if an order would lose its units, because the order may cancel them.
+        Nor is one if several units are missing, and they are exactly those of one or all of staff's parcels. Those
+        parcels have probably left without a report, which would deduct the units again.
         """
         stock = self._context.stock[count.stream()]
-        is_trusted = count.packed_included and comparison.on_hand() >= stock.allocated
+        by_staff = [units for name, units in stock.allocations.items() if not self._parcel_at(name, at).pick]
+        lacks_parcel = comparison.difference < -1 and -comparison.difference in {*by_staff, sum(by_staff)}
+        is_trusted = count.packed_included and comparison.on_hand() >= stock.allocated and not lacks_parcel
         reports_times = self._context.policy.setup_of(count.warehouse).reports_times
         has_times = reports_times and all(event.at for event in self._later_shipments(count))
         sku = encode_id(count.sku)

@@ -169,3 +169,8 @@ def test_a_receipt_that_a_count_has_covered_explains_no_later_loss(store):
     count(store, 22)
     count(store, 7)
     assert store.stock().on_hand == 7
+
+
+def test_a_loss_of_exactly_a_parcel_may_be_its_unreported_shipment(store):
+    assert "3 units on the pick list" in refusal(store, 7, packed_included=True)
+    assert count(store, 8, packed_included=True).applied
