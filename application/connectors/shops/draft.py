@@ -62,7 +62,8 @@ class Draft:
 
     def run(self, kind: type[OrderCommand], **arguments: Any) -> CommandRefused | None:  # noqa: ANN401 - its fields
         """Add the events of a command, or return its refusal. Nobody can confirm a doubt about goods that may have left."""
-        if kind is CancelOrder and (doubts := unexpected_box_doubts(self.view)):
+        removes_goods = kind is CancelOrder or arguments.get("remove")
+        if removes_goods and (doubts := unexpected_box_doubts(self.view)):
             return CommandRefused(doubts[0])
         try:
             self.add(kind(self.order_id, **arguments).decide(self.view, self.context))

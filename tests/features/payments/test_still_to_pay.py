@@ -401,6 +401,8 @@ def test_an_edit_that_names_cash_on_delivery_is_collected_or_refused(shop, name)
     cups = {"sku": "cup", "quantity": 4, "amount": 4000}
     add = [c.NewLine(sku="cup", quantity=1, amount=1000)]
     shop.order(cups, payment=None, **CASH)
+    with pytest.raises(CommandRefused, match="no parcel can collect"):
+        shop.do(c.EditOrder("o1", add=add, paid_by=f"Transfer instead of {name}"))
     shop.do(c.EditOrder("o1", add=add, paid_by=name))
     assert shop.view("o1").placed.cash_on_delivery == 5390
     shop.order(cups, order_id="o2")

@@ -102,3 +102,13 @@ def test_a_cancellation_in_the_shop_waits_for_staff_while_a_box_is_unexplained(s
     assert shop.view(order).order.cancelled == ()
     assert shop.view(order).order.holds
     assert any("may have left" in item.problem for item in shop.items(order))
+
+
+def test_an_edit_in_the_shop_removes_no_goods_while_a_box_is_unexplained(shop, service):
+    order = shop.order({"CUP": 2})
+    ship(shop, service, {"MUG": 2})
+    shop.fake.set_quantity(order, "TEA", 1)
+    shop.fake.set_quantity(order, "CUP", 0)
+    shop.settle()
+    assert (shop.view(order).order.edits, shop.view(order).order.cancelled) == ((), ())
+    assert shop.view(order).order.holds
