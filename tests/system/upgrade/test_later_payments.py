@@ -109,7 +109,7 @@ def deliver_both_parcels(installation, order):
 
 
 def reship_both_parcels_and_lose_the_first_again(installation, order):
-    installation.run(f"parcels reship {order} --parcel 2 --problem returned")
+    installation.run(f"parcels reship {order} --parcel 2 --problem returned --yes")
     installation.run(f"parcels reship {order}-R1 --problem lost")
     installation.await_workers()
     ship(installation, f"{order}-R2", f"{order}-R1-R1")
