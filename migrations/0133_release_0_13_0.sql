@@ -90,8 +90,133 @@ WHERE notes -> 'known' <> '{}';
 CREATE INDEX events_by_sku_spelling ON events (ltrim(lower(split_part(stream, '+', 2)), '0'))
 WHERE version = 1 AND stream > 'stock-' AND stream < 'stock.';
 
+-- The relay finds the expired reservations here. Their streams have all the facts.
+CREATE TABLE stock_reservations (
+    reference text COLLATE "C" PRIMARY KEY,
+    until timestamptz NOT NULL
+);
+CREATE INDEX stock_reservations_by_end ON stock_reservations (until);
+COMMENT ON TABLE stock_reservations IS 'the end of each open reservation; `jobs rebuild` derives it from the events';
+
+-- `available` now excludes the reserved units. Before PostgreSQL 17, another expression needs a new column, which the
+-- shop's views on this one would prevent. The projector therefore writes it.
+ALTER TABLE stock_levels_v1
+    ALTER COLUMN available DROP EXPRESSION,
+    ADD COLUMN reserved bigint NOT NULL DEFAULT 0,
+    ADD COLUMN sold bigint NOT NULL DEFAULT 0;
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
+
+CREATE OR REPLACE FUNCTION append_batch(batch jsonb)
+RETURNS TABLE (unit integer, outcome text, stream text, expected integer, current integer, at timestamptz)
+LANGUAGE plpgsql SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off SET jit = off
+SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    metas jsonb := batch -> 'metas';
+    fenced integer[] := '{}';
+    repeated integer[] := '{}';
+    conflicting integer[];
+    refused integer[];
+    groups integer[];
+    good integer[];
+BEGIN
+    PERFORM lock_keys(ARRAY(SELECT jsonb_array_elements_text(batch -> 'locks')));
+
+    IF batch ? 'settled' THEN
+        SELECT coalesce(array_agg(DISTINCT s.unit) FILTER (WHERE (held.epoch = s.epoch) IS NOT TRUE), '{}') INTO fenced
+        FROM jsonb_to_recordset(batch -> 'settled')
+            AS s(unit integer, order_id text, step text, part integer, ordinal integer, epoch bigint)
+        LEFT JOIN LATERAL (
+            SELECT r.epoch FROM step_runs r
+            WHERE r.order_id = s.order_id AND r.step = s.step AND r.part = s.part AND r.ordinal = s.ordinal
+            FOR UPDATE) AS held ON true;
+    END IF;
+
+    IF batch ? 'commands' THEN
+        SELECT coalesce(array_agg(u.unit), '{}') INTO repeated
+        FROM jsonb_to_recordset(batch -> 'commands') AS u(unit integer, id text)
+        CROSS JOIN LATERAL (SELECT FROM commands k WHERE k.id = u.id LIMIT 1) AS known;
+    END IF;
+
+    SELECT coalesce(array_agg(DISTINCT c.unit), '{}') INTO conflicting
+    FROM jsonb_to_recordset(batch -> 'checks') AS c(unit integer, stream text, expected integer)
+    LEFT JOIN LATERAL (
+        SELECT e.version FROM events e WHERE e.stream = c.stream ORDER BY e.version DESC LIMIT 1) AS e ON true
+    WHERE c.expected <> coalesce(e.version, 0) AND c.unit <> ALL (fenced) AND c.unit <> ALL (repeated);
+
+    refused := fenced || repeated || conflicting;
+    IF cardinality(refused) > 0 THEN
+        RETURN QUERY SELECT f.unit, 'fenced', '', 0, 0, NULL::timestamptz FROM unnest(fenced) AS f(unit);
+        RETURN QUERY SELECT r.unit, 'repeated', '', 0, 0, NULL::timestamptz FROM unnest(repeated) AS r(unit)
+        WHERE r.unit <> ALL (fenced);
+        RETURN QUERY SELECT DISTINCT ON (c.unit)
+            c.unit, 'conflict', c.stream, c.expected, stream_version(c.stream), NULL::timestamptz
+        FROM jsonb_to_recordset(batch -> 'checks') AS c(unit integer, stream text, expected integer)
+        WHERE c.unit = ANY (conflicting) AND c.expected <> stream_version(c.stream);
+
+        groups := ARRAY(SELECT jsonb_array_elements(batch -> 'groups')::integer);
+        RETURN QUERY
+        SELECT u.n::integer - 1, 'conflict', '', 0, 0, NULL::timestamptz
+        FROM unnest(groups) WITH ORDINALITY AS u(grp, n)
+        WHERE u.n - 1 <> ALL (refused)
+          AND u.grp IN (SELECT groups[r.unit + 1] FROM unnest(refused) AS r(unit));
+
+        SELECT coalesce(array_agg(u.n::integer - 1), '{}') INTO good
+        FROM unnest(groups) WITH ORDINALITY AS u(grp, n)
+        WHERE u.grp NOT IN (SELECT groups[r.unit + 1] FROM unnest(refused) AS r(unit));
+    END IF;
+
+    PERFORM pg_advisory_xact_lock_shared(7301, 1);
+
+    IF batch ? 'events' THEN
+        INSERT INTO events (stream, version, type, schema, data, meta)
+        SELECT e.stream, e.version, e.type, e.schema, e.data, metas -> e.unit
+        FROM ROWS FROM (jsonb_to_recordset(batch -> 'events')
+                AS (unit integer, stream text, version integer, type text, schema integer, data jsonb))
+            WITH ORDINALITY AS e(unit, stream, version, type, schema, data, n)
+        WHERE good IS NULL OR e.unit = ANY (good)
+        ORDER BY e.n;
+    END IF;
+
+    -- The first order to name a payment keeps it. Sorting prevents deadlocks between concurrent batches.
+    IF batch ? 'may_name_payments' THEN
+        INSERT INTO payment_bindings (payment, order_id)
+        SELECT p.payment, substr(e.stream, strpos(e.stream, '-') + 1)
+        FROM ROWS FROM (jsonb_to_recordset(batch -> 'events') AS (unit integer, stream text, type text, data jsonb))
+                WITH ORDINALITY AS e(unit, stream, type, data, n),
+            payment_in_event(e.type, e.data) AS p(payment)
+        WHERE p.payment IS NOT NULL AND (good IS NULL OR e.unit = ANY (good))
+        ORDER BY p.payment, e.n
+        ON CONFLICT DO NOTHING;
+    END IF;
+
+    -- A reservation has a row while its last event is ReservationPlaced.
+    IF batch ? 'has_reservations' THEN
+        WITH last AS (
+            SELECT DISTINCT ON (e.stream) e.type, e.data ->> 'reservation' AS reference, e.data ->> 'until' AS until
+            FROM jsonb_to_recordset(batch -> 'events') AS e(unit integer, stream text, version integer, type text, data jsonb)
+            WHERE starts_with(e.stream, 'reservation-') AND (good IS NULL OR e.unit = ANY (good))
+            ORDER BY e.stream, e.version DESC
+        ), ended AS (
+            DELETE FROM stock_reservations r
+            WHERE r.reference = ANY (ARRAY(SELECT l.reference FROM last l WHERE l.type <> 'ReservationPlaced'))
+        )
+        INSERT INTO stock_reservations (reference, until)
+        SELECT l.reference, l.until::timestamptz FROM last l WHERE l.type = 'ReservationPlaced'
+        ON CONFLICT (reference) DO UPDATE SET until = excluded.until;
+    END IF;
+
+    IF batch ? 'commands' THEN
+        INSERT INTO commands (id)
+        SELECT u.id FROM jsonb_to_recordset(batch -> 'commands') AS u(unit integer, id text)
+        WHERE good IS NULL OR u.unit = ANY (good);
+    END IF;
+
+    PERFORM change_jobs(batch, good);
+
+    RETURN QUERY SELECT -1, '', '', 0, 0, clock_timestamp();
+END $$;
 
 CREATE OR REPLACE FUNCTION awaited_confirmation() RETURNS text LANGUAGE sql SECURITY DEFINER AS $$
     SELECT coalesce(sign_of_restore(), (SELECT max(r.waits_because) FROM restores r))
@@ -160,6 +285,27 @@ REVOKE EXECUTE ON FUNCTION keep_sign_of_life() FROM PUBLIC;
 DO $$
 BEGIN
     EXECUTE format('ALTER FUNCTION keep_sign_of_life() SET search_path = %I, pg_temp', current_schema());
+END $$;
+
+CREATE OR REPLACE FUNCTION last_events(streams text[]) RETURNS TABLE (
+    "position" bigint, stream text, version integer, type text, schema smallint, data text, meta text, recorded_at timestamptz
+) LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    RETURN QUERY
+    SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.meta::text, e.recorded_at
+    FROM unnest(streams) AS s(name)
+    CROSS JOIN LATERAL (SELECT * FROM events own WHERE own.stream = s.name ORDER BY own.version DESC LIMIT 1) AS e;
+END $$;
+
+CREATE OR REPLACE FUNCTION last_known_state(OUT since timestamptz, OUT head bigint) LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT e.recorded_at, e.position INTO since, head FROM events e
+    WHERE e.stream NOT LIKE 'stock-%' AND e.stream NOT LIKE 'reservation-%' ORDER BY e.position DESC LIMIT 1;
+    since := greatest(
+        since,
+        (SELECT max(h.expires_at) FROM holders h) - interval '1 minute',
+        (SELECT min(h.noticed_at) FROM histories h));
+    head := coalesce(head, 0);
 END $$;
 
 CREATE OR REPLACE FUNCTION last_sign_of_life() RETURNS timestamptz LANGUAGE sql AS $$

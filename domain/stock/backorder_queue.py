@@ -8,6 +8,8 @@ warehouse, so an order first reserves whole bundles wherever it finds them.
 For example, warehouses A and B have 2 and 3 units. An order that waits at A for 4 units reserves 2 at each, so the next
 order can allocate 1 at B. `available_to` calculates that, and `gainers` finds the orders to wake after a change.
 
+The units of carts (`Stock.reservations`) come before the whole queue, so it never sees them.
+
 A queue can be very long, so the common cases are decided from its totals. `free` holds the unallocated units that no
 earlier order has reserved. An order is "limited" if its `only_at` lists the only warehouses that may ship it. A `Ledger`
 holds one SKU's stock and backorders at one warehouse, and a `Recipe` lists the components ("parts") of a bundle.
@@ -60,7 +62,7 @@ class BackorderQueue:
 
     def unallocated(self) -> dict[str, int]:
         """Return the units that parcels can still get, by warehouse."""
-        return {warehouse: max(0, ledger.stock().allocatable()) for warehouse, ledger in self._ledgers.items()}
+        return {warehouse: ledger.stock().allocatable() for warehouse, ledger in self._ledgers.items()}
 
     def next_place(self, now: datetime) -> datetime:
         """Return a `Claim.since` that comes after all others, even if the clock has not advanced."""

@@ -19,11 +19,15 @@ from orderwright.domain.stock.events import (
     StockEvent,
     StockExpected,
     StockReceived,
+    StockReservationChanged,
     StockShipped,
+    StockSold,
     StockTransferred,
 )
 from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Stock
 from orderwright.domain.text import Text, plural
+
+MAX_RESERVATIONS = 50_000  # of one SKU at one warehouse; every process that loads the stock reads them all
 
 
 class StockCommand(Struct, frozen=True, kw_only=True):
@@ -132,6 +136,41 @@ class Release(StockCommand, frozen=True, kw_only=True):
         allocated = stock.allocations.get(self.fulfillment_id, 0)
         released = allocated if self.quantity is None else min(allocated, self.quantity)
         return [AllocationReleased(fulfillment_id=self.fulfillment_id, quantity=released)] if released else []
+
+
+class Reserve(StockCommand, frozen=True, kw_only=True):
+    """Set the quantity of a reservation. The caller checks that no order needs the units."""
+
+    reservation: str
+    quantity: int
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        before = stock.reserved_for(self.reservation)
+        if self.quantity == before:
+            return []
+        if not before and len(stock.reservations) >= MAX_RESERVATIONS:
+            raise CommandRefused(
+                f"a SKU can have {MAX_RESERVATIONS:,} reservations at one warehouse; try again when some have ended",
+                field="lines",
+                code="too_many_reservations",
+            )
+        change = self.quantity - before
+        return [
+            StockReservationChanged(reservation=self.reservation, quantity=self.quantity, change=change, at=self.at)
+        ]
+
+
+class Sell(StockCommand, frozen=True, kw_only=True):
+    """Deduct the units of a reservation. The caller checks that they are in stock."""
+
+    reservation: str
+    quantity: int
+    by: str
+    at: datetime
+
+    def decide(self, _stock: Stock) -> Sequence[StockEvent]:
+        return [StockSold(reservation=self.reservation, quantity=self.quantity, by=self.by, at=self.at)]
 
 
 class AllowForCount(StockCommand, frozen=True, kw_only=True):
@@ -271,7 +310,7 @@ class TransferOut(StockCommand, frozen=True, kw_only=True):
                 Text(
                     "cannot transfer ",
                     plural(self.quantity),
-                    f": {stock.on_hand} are on hand, and {free} of them are not needed for orders",
+                    f": {stock.on_hand} are on hand, and {free} of them are not reserved or needed for orders",
                 ),
                 field="quantity",
                 code="insufficient_stock",

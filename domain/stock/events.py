@@ -74,6 +74,24 @@ class StockShipped(Event, frozen=True, kw_only=True, omit_defaults=True):
     at: datetime | None = None
 
 
+class StockReservationChanged(Event, frozen=True, kw_only=True):
+    """A reservation now has `quantity` units of this stock. `change` is the difference from what it had before."""
+
+    reservation: str
+    quantity: int
+    change: int
+    at: datetime
+
+
+class StockSold(Event, frozen=True, kw_only=True):
+    """Another system sold the units of a reservation, reducing the quantity on hand."""
+
+    reservation: str
+    quantity: int
+    by: str
+    at: datetime
+
+
 class StockAdjusted(Event, frozen=True, kw_only=True):
     """The quantity on hand was corrected by `quantity`, which is negative for a loss.
 
@@ -175,16 +193,27 @@ BookingEvent = (
     | StockTransferred
 )
 """The events that record what staff or suppliers did, as opposed to order processing."""
-StockEvent = BookingEvent | StockAllocated | StockBackordered | BackorderWithdrawn | AllocationReleased | StockShipped
+StockEvent = (
+    BookingEvent
+    | StockAllocated
+    | StockBackordered
+    | BackorderWithdrawn
+    | AllocationReleased
+    | StockShipped
+    | StockReservationChanged
+    | StockSold
+)
 
 
 def movements(event: StockEvent) -> dict[str, int]:
-    """Return how an event changes the quantity on hand, by kind: received, shipped, adjusted or transferred."""
+    """Return how an event changes the quantity on hand, by kind: received, shipped, sold, adjusted or transferred."""
     match event:
         case StockReceived(quantity=quantity, transferred=transferred):
             return {"received": quantity - transferred, "transferred": transferred}
         case StockShipped(quantity=quantity):
             return {"shipped": -quantity}
+        case StockSold(quantity=quantity):
+            return {"sold": -quantity}
         case StockAdjusted(quantity=quantity):
             return {"adjusted": quantity}
         case StockTransferred(quantity=quantity):

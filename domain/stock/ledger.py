@@ -25,25 +25,27 @@ from orderwright.domain.stock.events import (
     StockEvent,
     StockExpected,
     StockReceived,
+    StockReservationChanged,
     StockShipped,
+    StockSold,
     StockTrackingChanged,
     StockTransferred,
     movements,
 )
-from orderwright.domain.stock.state import PLAIN_CLAIM, UNLIMITED, Claim, Incoming, Stock
+from orderwright.domain.stock.state import PLAIN_CLAIM, Claim, Incoming, Reserved, Stock
 
 
 class Effect(NamedTuple):
     """What some events did to the totals. `BackorderQueue` decides from it whether a waiting order may have gained."""
 
-    freed: int  # the change in unallocated units, plus the units that backorders gave up
-    had_stock: bool  # some units were unallocated before the events
-    was_short: bool  # the backorders exceeded the unallocated units before the events
+    freed: int  # the change in allocatable units, plus the units that backorders gave up
+    had_stock: bool  # some units were allocatable before the events
+    was_short: bool  # the backorders exceeded the allocatable units before the events
     moved: bool  # a waiting order changed its place or its warehouses
 
 
 class _UndoRecord(NamedTuple):
-    """An uncommitted event, with the totals and the allocation or backorder that it changes, as they were before it."""
+    """An uncommitted event, with the totals and the entry that it changes, as they were before it."""
 
     event: StockEvent
     on_hand: int
@@ -52,9 +54,11 @@ class _UndoRecord(NamedTuple):
     incoming: Mapping[str, Incoming]
     corrections: Corrections
     is_tracked: bool
+    reserved: int
     entry: int | None = None  # the quantity of that allocation or backorder, or None if there was none
     position: Fraction | int = 0  # the backorder's sort key, with which it returns to its position in the queue
     claim: Claim = PLAIN_CLAIM
+    reservation: Reserved | None = None
 
 
 class Ledger:
@@ -76,6 +80,8 @@ class Ledger:
         self._corrections = start.corrections
         self._is_tracked = start.is_tracked
         self._claims = dict(start.claims)
+        self._reserved = start.reserved
+        self._reservations = dict(start.reservations)
         self.demand = Counter[tuple[tuple[str, ...], Recipe]]()
         for order_id in start.backorders:
             self._count_demand(order_id, 1)
@@ -84,8 +90,8 @@ class Ledger:
         self._proposed: list[_UndoRecord] = []
 
     def __len__(self) -> int:
-        """Return the number of allocations and backorders."""
-        return len(self._allocations) + len(self._backorders)
+        """Return the number of allocations, backorders and reservations."""
+        return len(self._allocations) + len(self._backorders) + len(self._reservations)
 
     def stock(self) -> Stock:
         """Return the current stock without copying. The result is valid only until the next change."""
@@ -99,6 +105,8 @@ class Ledger:
             corrections=self._corrections,
             claims=self._claims,
             is_tracked=self._is_tracked,
+            reserved=self._reserved,
+            reservations=self._reservations,
         )
 
     def last_since(self) -> datetime | None:
@@ -124,6 +132,10 @@ class Ledger:
             case StockShipped(fulfillment_id=fulfillment_id, quantity=quantity):
                 self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
+            case StockReservationChanged():
+                self._apply_reservation(event)
+            case StockSold(quantity=quantity):
+                self._on_hand -= quantity
             case _:
                 self._apply_booking(event)
         self.version += 1
@@ -137,6 +149,7 @@ class Ledger:
             self._incoming,
             self._corrections,
             self._is_tracked,
+            self._reserved,
         )
         match event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
@@ -144,6 +157,8 @@ class Ledger:
                 record = _UndoRecord(event, *totals, self._backorders.get(order_id), position, self._claim_of(order_id))
             case StockAllocated() | AllocationReleased() | StockShipped():
                 record = _UndoRecord(event, *totals, self._allocations.get(event.fulfillment_id))
+            case StockReservationChanged():
+                record = _UndoRecord(event, *totals, reservation=self._reservations.get(event.reservation))
             case _:
                 record = _UndoRecord(event, *totals)
         self._proposed.append(record)
@@ -159,6 +174,7 @@ class Ledger:
         self._incoming = change.incoming
         self._corrections = change.corrections
         self._is_tracked = change.is_tracked
+        self._reserved = change.reserved
         match change.event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 self._restore_backorder(order_id, change)
@@ -167,6 +183,8 @@ class Ledger:
                     self._allocations.pop(change.event.fulfillment_id, None)
                 else:
                     self._allocations[change.event.fulfillment_id] = change.entry
+            case StockReservationChanged(reservation=reference):
+                self._set_reservation(reference, change.reservation)
             case _:
                 pass
 
@@ -188,16 +206,18 @@ class Ledger:
         changes = self._latest(count)
         stock = self.stock()
         before = changes[0] if changes else stock
-        unallocated = before.on_hand - before.allocated if before.is_tracked else UNLIMITED
+        allocatable = Stock(
+            on_hand=before.on_hand, allocated=before.allocated, reserved=before.reserved, is_tracked=before.is_tracked
+        ).allocatable()
         moved = any(
             (change.claim.since, change.claim.only_at) != (change.event.since, change.event.only_at)
             for change in changes
             if change.entry and isinstance(change.event, StockBackordered)
         )
         return Effect(
-            freed=stock.allocatable() - unallocated + max(0, before.backordered - stock.backordered),
-            had_stock=unallocated > 0,
-            was_short=unallocated < before.backordered,
+            freed=stock.allocatable() - allocatable + max(0, before.backordered - stock.backordered),
+            had_stock=allocatable > 0,
+            was_short=allocatable < before.backordered,
             moved=moved,
         )
 
@@ -223,6 +243,18 @@ class Ledger:
                 pass
             case _:
                 assert_never(event)
+
+    def _apply_reservation(self, event: StockReservationChanged) -> None:
+        before = self._reservations.get(event.reservation, Reserved(0, event.at))
+        self._reserved += event.quantity - before.quantity
+        since = event.at if event.quantity > before.quantity else before.since
+        self._set_reservation(event.reservation, Reserved(event.quantity, since) if event.quantity else None)
+
+    def _set_reservation(self, reference: str, reserved: Reserved | None) -> None:
+        if reserved:
+            self._reservations[reference] = reserved
+        else:
+            self._reservations.pop(reference, None)
 
     def _set_incoming(self, delivery: str, incoming: Incoming | None) -> None:
         deliveries = {name: item for name, item in self._incoming.items() if name != delivery}

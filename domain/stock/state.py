@@ -36,6 +36,13 @@ class Incoming(Struct, frozen=True, kw_only=True):
     """The warehouse that sent a transfer. It is empty for a supplier's delivery."""
 
 
+class Reserved(Struct, frozen=True, gc=False, array_like=True):
+    """The units of one reservation, and when it last got more."""
+
+    quantity: int
+    since: datetime
+
+
 class Stock(Struct, frozen=True, kw_only=True):
     """The current stock levels of one SKU at one warehouse."""
 
@@ -53,18 +60,34 @@ class Stock(Struct, frozen=True, kw_only=True):
     """The terms of the backorders, by order ID."""
     is_tracked: bool = True
     """Whether Orderwright counts this stock. If not, every order gets its units; see `StockTrackingChanged`."""
+    reserved: int = 0
+    reservations: Mapping[str, Reserved] = field(default_factory=dict)
+    """The reserved units, by the reservation's reference."""
 
     def unallocated(self) -> int:
         """Return the quantity on hand that belongs to no parcel."""
         return self.on_hand - self.allocated
 
     def allocatable(self) -> int:
-        """Return the quantity that parcels can still get."""
-        return self.on_hand - self.allocated if self.is_tracked else UNLIMITED
+        """Return the quantity that parcels can still get. It excludes the reserved units."""
+        return max(0, self.on_hand - self.allocated - self.reserved) if self.is_tracked else UNLIMITED
 
     def available(self) -> int:
-        """Return the quantity available to a new order. Negative if backorders exceed the unallocated stock."""
-        return self.on_hand - self.allocated - self.backordered
+        """Return the quantity available to a new order. Negative if more units are needed than are on hand."""
+        return self.on_hand - self.allocated - self.reserved - self.backordered
+
+    def reserved_for(self, reservation: str) -> int:
+        own = self.reservations.get(reservation)
+        return own.quantity if own else 0
+
+    def units_of(self, reservation: str) -> int:
+        """Return how many of a reservation's units are in stock. A loss takes those of the newest reservations."""
+        own = self.reservations.get(reservation)
+        if own is None or not self.is_tracked or self.reserved <= self.unallocated():
+            return self.reserved_for(reservation)
+        place = (own.since, reservation)
+        older = sum(other.quantity for name, other in self.reservations.items() if (other.since, name) < place)
+        return max(0, min(own.quantity, self.unallocated() - older))
 
     def claim_of(self, order_id: str) -> Claim:
         """Return the terms of an order's backorder. Earlier releases recorded none."""

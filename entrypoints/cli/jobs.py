@@ -51,7 +51,7 @@ def described_job_row(job: JobRow, view: OrderView | None = None) -> dict[str, A
 
 @command(app, "rebuild", data=True)
 def rebuild(cli: Cli) -> None:
-    """Recreate missing jobs from the events. Safe while workers are running."""
+    """Recreate missing jobs, and the ends of reservations, from the events. Safe while workers are running."""
     with cli.runtime() as runtime, progress("reading events") as show:
         result = runtime.maintenance.rebuild_job_queue(show)
     cli.object(asdict(result))

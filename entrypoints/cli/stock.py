@@ -60,7 +60,7 @@ Warehouse = Annotated[
     str | None, typer.Argument(metavar="WAREHOUSE", help="warehouse ID; omit it if --file has a warehouse column")
 ]
 Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
-COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered", "incoming"]
+COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "reserved", "backordered", "incoming"]
 HISTORY_COLUMNS = ["recorded_at", "warehouse", "cause", "change", "on_hand", "actor", "order_id", "reference", "reason"]
 _FURTHER_PART = "; if these are further units, pass a new --part"
 
@@ -267,7 +267,7 @@ def show(
         bool, typer.Option("--all", help="also show the units in transit, received and shipped")
     ] = False,
 ) -> None:
-    """Show the stock on hand, allocated, available and incoming per warehouse and SKU."""
+    """Show the stock on hand, allocated, reserved, available and incoming per warehouse and SKU."""
     from orderwright.application.back_office.stock.stock_history import stock_as_of
     from orderwright.application.pipeline.bundles.stock import bundle_levels
 

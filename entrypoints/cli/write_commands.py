@@ -6,7 +6,6 @@ rejected, the command reports that row and continues with the next row.
 
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Protocol, TypeVar
 
 import typer
@@ -67,6 +66,7 @@ SENTENCES = {
     "receive": "the delivery {was} recorded",
     "refund": "{refund} {was} approved",
     "release": "the hold {was} released",
+    "release-reservation": "the reservation {was} released",
     "repeat_step": "a new run of the step {was} requested",
     "replacement-resolve": "the cancelled replacement {was} settled",
     "resend": "the email {was} queued again",
@@ -137,8 +137,10 @@ def execute(cli: Cli, command: "OrderCommand") -> int:
 
 def apply(cli: Cli, runtime: "Runtime", command: "Command") -> "CommandResult":
     """Run a command as the current user, with the values of --key, --dry-run and --yes."""
+    from orderwright.application.pipeline.commands.command import confirmed
+
     if cli.yes:
-        command = replace(command, confirm=True)
+        command = confirmed(command)
     handler = runtime.handler(dry_run=cli.dry_run)
     return handler.execute(command, actor=cli.actor, key=cli.key, dry_run=cli.dry_run)
 

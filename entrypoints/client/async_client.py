@@ -82,6 +82,7 @@ class AsyncClient:
     list_attention_items = _derive(Client.list_attention_items)
     list_returns = _derive(Client.list_returns)
     get_stock = _derive(Client.get_stock)
+    get_reservation = _derive(Client.get_reservation)
     list_stock_history = _derive(Client.list_stock_history)
     list_incoming_stock = _derive(Client.list_incoming_stock)
     set_bundle = _derive(Client.set_bundle)

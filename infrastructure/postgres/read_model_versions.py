@@ -7,7 +7,7 @@ their rows must stay decodable. Tables of the version `RESET` lack rows, so no p
 from orderwright.infrastructure.postgres.database import Connection, ConnectionSource, borrow_or_open
 from orderwright.infrastructure.postgres.queries import load
 
-VERSIONS = {"order_summary": 2, "stock_levels": 1, "overview": 1, "attention": 1}
+VERSIONS = {"order_summary": 2, "stock_levels": 2, "overview": 1, "attention": 1}
 """Raise a projection's version when it computes other rows from the same events."""
 RESET = 0
 """The version of tables that a migration up to 0132 has reset."""

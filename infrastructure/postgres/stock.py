@@ -21,6 +21,7 @@ from orderwright.infrastructure.postgres.array_parameters import Integers, Texts
 from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
 from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.postgres.reservations import PostgresReservations
 from orderwright.infrastructure.serialization import codec, stock_snapshot
 
 log = get_logger()
@@ -33,6 +34,7 @@ class PostgresStock:
 
     def __init__(self, connection: Callable[[], AbstractContextManager[Connection]]) -> None:
         self._connection = connection
+        self.reservations = PostgresReservations(connection)
 
     def snapshots(self, streams: Sequence[str]) -> Mapping[str, tuple[Stock, int]]:
         rows = self._query_snapshots("snapshots", {"streams": list(streams), "format": stock_snapshot.FORMAT})

@@ -11,7 +11,7 @@ import msgspec
 
 from orderwright.domain.stock import Stock
 
-FORMAT = 5
+FORMAT = 6
 
 encode = msgspec.json.Encoder().encode
 """Encode the stock, preserving key order because it is the order of the backorder queue."""

@@ -99,6 +99,22 @@ BEGIN
         ON CONFLICT DO NOTHING;
     END IF;
 
+    -- A reservation has a row while its last event is ReservationPlaced.
+    IF batch ? 'has_reservations' THEN
+        WITH last AS (
+            SELECT DISTINCT ON (e.stream) e.type, e.data ->> 'reservation' AS reference, e.data ->> 'until' AS until
+            FROM jsonb_to_recordset(batch -> 'events') AS e(unit integer, stream text, version integer, type text, data jsonb)
+            WHERE starts_with(e.stream, 'reservation-') AND (good IS NULL OR e.unit = ANY (good))
+            ORDER BY e.stream, e.version DESC
+        ), ended AS (
+            DELETE FROM stock_reservations r
+            WHERE r.reference = ANY (ARRAY(SELECT l.reference FROM last l WHERE l.type <> 'ReservationPlaced'))
+        )
+        INSERT INTO stock_reservations (reference, until)
+        SELECT l.reference, l.until::timestamptz FROM last l WHERE l.type = 'ReservationPlaced'
+        ON CONFLICT (reference) DO UPDATE SET until = excluded.until;
+    END IF;
+
     IF batch ? 'commands' THEN
         INSERT INTO commands (id)
         SELECT u.id FROM jsonb_to_recordset(batch -> 'commands') AS u(unit integer, id text)

@@ -24,6 +24,9 @@ from orderwright.application.back_office.returns.queries import ReturnEntry as R
 from orderwright.application.back_office.returns.queries import ReturnLine as ReturnLine
 from orderwright.application.back_office.shipping.batch_types import PrintBatch as PrintBatch
 from orderwright.application.back_office.shipping.batch_types import SkippedParcel as SkippedParcel
+from orderwright.application.back_office.stock.models import Reservation as Reservation
+from orderwright.application.back_office.stock.models import ReservationLine as ReservationLine
+from orderwright.application.back_office.stock.models import ReservedStock as ReservedStock
 from orderwright.application.back_office.stock.models import StockMovement as StockMovement
 from orderwright.application.pipeline.bundles.models import Bundle as Bundle
 from orderwright.application.pipeline.bundles.models import BundleChange as BundleChange

@@ -236,6 +236,10 @@ class Order(PublicModel):
     """The release time of a preorder, as submitted."""
     decline_code: str | None = None
     """Why the payment was declined, such as `insufficient_funds`, if the order is held or was cancelled for that."""
+    reservation: str | None = None
+    """The reference of the stock reservation that the submission named."""
+    is_reserved: bool | None = None
+    """Whether that reservation covered all goods of the order when it was accepted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -248,12 +252,14 @@ class StockLevel(PublicModel):
     allocated: int
     backordered: int
     available: int
-    """`on_hand` minus `allocated` and `backordered`, but never below 0."""
+    """`on_hand` minus `allocated`, `reserved` and `backordered`, but never below 0."""
     updated_at: datetime
     incoming: int = 0
     """The outstanding units of incoming deliveries. They are not on hand or available."""
     in_transit: int = 0
     """The part of `incoming` that another warehouse has sent."""
+    reserved: int = 0
+    """The units of reservations, including those whose orders are not allocated yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

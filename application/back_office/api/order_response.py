@@ -75,6 +75,7 @@ def build_order(
     summary = fold_order(events)
     view, promise = view or view_of(summary.order_id, events), promise or Promise()
     placed = view.placed
+    linked = view.order.reservation
     money = balance(view)
     returnable = returnable or Returnable()
     person = keys.decrypt_person(placed.person) if keys else None
@@ -122,6 +123,8 @@ def build_order(
         return_deadline=min(returnable.deadlines.values(), default=None),
         balance=OrderBalance(**reported_amounts(money)),
         decline_code=_decline_code(view, summary.cancel_reason),
+        reservation=decode_id(linked.reservation) if linked else None,
+        is_reserved=linked.is_complete if linked else None,
     )
 
 

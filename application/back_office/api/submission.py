@@ -24,15 +24,20 @@ class OrderConflict(Refusal):
 
 
 class SubmitResult(PublicStruct, frozen=True, kw_only=True):
-    """The outcome for one order. `conflict` means that an order with this ID but different content exists."""
+    """The outcome for one order. `conflict` means that an order with this ID but different content exists.
+
+    `is_reserved` says whether the order's `reservation` covered all its goods. It is null for an order without one.
+    """
 
     order_id: str | None
     status: Literal["accepted", "already_known", "refused", "conflict"]
     errors: tuple[FieldError, ...] = ()
+    is_reserved: bool | None = None
 
     def to_outcome(self) -> Outcome:
         if self.order_id and self.status in {"accepted", "already_known"}:
-            return (Accepted if self.status == "accepted" else AlreadyKnown)(order_id=self.order_id)
+            kind = Accepted if self.status == "accepted" else AlreadyKnown
+            return kind(order_id=self.order_id, is_reserved=self.is_reserved)
         return Refused(order_id=self.order_id, errors=self.errors, is_known=self.status == "conflict")
 
 
@@ -73,7 +78,11 @@ def _result(outcome: Outcome) -> SubmitResult:
         return SubmitResult(
             order_id=order_id, status="conflict" if outcome.is_known else "refused", errors=outcome.errors
         )
-    return SubmitResult(order_id=order_id, status="accepted" if isinstance(outcome, Accepted) else "already_known")
+    return SubmitResult(
+        order_id=order_id,
+        status="accepted" if isinstance(outcome, Accepted) else "already_known",
+        is_reserved=outcome.is_reserved,
+    )
 
 
 OPERATIONS = (

@@ -3,7 +3,14 @@
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-from orderwright.application.back_office.outgoing_webhooks.events import orders, payments, returns, shipping, stock
+from orderwright.application.back_office.outgoing_webhooks.events import (
+    orders,
+    payments,
+    reservations,
+    returns,
+    shipping,
+    stock,
+)
 from orderwright.application.back_office.outgoing_webhooks.events.base import EventType
 from orderwright.domain.errors import CommandRefused
 
@@ -13,6 +20,7 @@ EVENT_TYPES = (
     *payments.EVENT_TYPES,
     *returns.EVENT_TYPES,
     *stock.EVENT_TYPES,
+    *reservations.EVENT_TYPES,
 )
 
 

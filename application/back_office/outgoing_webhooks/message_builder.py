@@ -29,7 +29,7 @@ from orderwright.domain.order import FulfillmentPlanned, OrderPlaced
 from orderwright.domain.order.state import has_backordered_units
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.stock.promise_dates import PromiseRules
-from orderwright.domain.streams import is_stock_stream, order_id_of, order_stream
+from orderwright.domain.streams import is_reservation_stream, is_stock_stream, order_id_of, order_stream
 from orderwright.domain.text import encode_text
 from orderwright.domain.values import by_line
 
@@ -61,6 +61,7 @@ class MessageBuilder:
         sources = {source for kind in per_event for source in kind.sources}
         selected = [recorded for recorded in page if type(recorded.event) in sources]
         occurrences = [*self._with_orders(selected, per_event), *self._with_stock(selected, per_event)]
+        occurrences += [_Occurrence(row, None, per_event) for row in selected if is_reservation_stream(row.stream)]
         plans = {
             recorded.position: view
             for recorded, view, *_ in occurrences
@@ -73,6 +74,8 @@ class MessageBuilder:
         for recorded, state, kinds, actor in occurrences:
             envelope = from_recorded(recorded)
             subject = f"{envelope.warehouse} {envelope.sku}" if envelope.sku else envelope.order_id or ""
+            if is_reservation_stream(recorded.stream):
+                subject = f"reservation {envelope.event.reservation}"
             for kind in kinds:
                 if type(recorded.event) in kind.sources and (data := kind.build(envelope, state)) is not None:
                     if isinstance(state, OrderView) and state.returns.link:
@@ -90,7 +93,7 @@ class MessageBuilder:
     def build_each(
         self, page: Sequence[RecordedEvent], types: Sequence[EventType], sequence_offset: int
     ) -> tuple[list[Message], dict[str, str]]:
-        """Return the messages of stock and of the intact orders, and the failure of each other order by its ID."""
+        """Return the messages of stock, reservations and the intact orders, and the failure of each other order by its ID."""
         with suppress(Exception):  # the loop below finds the cause
             return list(self.build(page, types, sequence_offset)), {}
         by_order = defaultdict[str, list[RecordedEvent]](list)
@@ -122,9 +125,7 @@ class MessageBuilder:
 
     def _with_orders(self, page: Sequence[RecordedEvent], types: Sequence[EventType]) -> Iterator[_Occurrence]:
         """Pair each event of an order with the order's state just after it. Skip plans that add no backorder."""
-        events = [
-            recorded for recorded in page if not (is_stock_stream(recorded.stream) or _plans_no_backorder(recorded))
-        ]
+        events = [recorded for recorded in page if _order_id(recorded) and not _plans_no_backorder(recorded)]
         if not events:
             return
         histories = defaultdict(list)

@@ -1,4 +1,4 @@
-"""Check the stock records against orders, returns and a physical count.
+"""Check the stock records against orders, reservations, returns and a physical count.
 
 `reconcile_stock` replays the event log. `RecentStockReconciler` checks only what changed in a period: an order is
 checked if it has an event in the period, or if a stock event of the period names it. All its events are compared with
@@ -24,11 +24,21 @@ from orderwright.application.pipeline.ports.store import EventReader, QueryStore
 from orderwright.application.support.concurrency.batches import batches
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order import ReservationLinked
 from orderwright.domain.process import stock_stream
+from orderwright.domain.process.stock.reservations import streams_of
 from orderwright.domain.reconciliation.ledgers import Difference, StockReconciler
 from orderwright.domain.reconciliation.orders import CHECKED_AFTER
+from orderwright.domain.reconciliation.reservations import ReservationReconciler
 from orderwright.domain.reconciliation.returns import ReturnReconciler
-from orderwright.domain.streams import is_stock_stream, order_id_of, order_of_key, require_order_id
+from orderwright.domain.reservation import ReservationOrdered
+from orderwright.domain.streams import (
+    is_reservation_stream,
+    is_stock_stream,
+    order_id_of,
+    order_of_key,
+    require_order_id,
+)
 
 LONGEST_TRANSACTION = timedelta(hours=1)
 
@@ -41,14 +51,17 @@ def reconcile_stock(
     A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
     """
     ledger, returns, first = StockReconciler(), ReturnReconciler(), LogReader(store, on_progress, on_damage=omit)
+    reservations = ReservationReconciler()
 
     def differences_after_reading(log: LogReader, after: int) -> Iterator[Difference]:
         for number, recorded in enumerate(log.events(after=after), 1):
             _replay(ledger, recorded)
             returns.read(recorded.stream, recorded.event)
+            reservations.read(recorded.stream, recorded.event)
             if number % PAGE == 0:
                 ledger.flush()
         yield from ledger.differences(counted)
+        yield from reservations.differences(ledger.states, {})
         yield from returns.differences()
 
     if candidates := set(map(hash, differences_after_reading(first, 0))):
@@ -95,13 +108,18 @@ class RecentStockReconciler:
     def compare(self, counted: Mapping[str, int] | None = None) -> Iterator[Difference]:
         """Yield the differences. `counted` maps stock streams to counted units on hand."""
         orders, streams, returns = set[str](), set(counted or ()), ReturnReconciler()
+        references = set[str]()
         for recorded in self._events(self.since):
             returns.read(recorded.stream, recorded.event)
             if is_stock_stream(recorded.stream):
                 streams.add(recorded.stream)
+            if is_reservation_stream(recorded.stream):
+                references.add(recorded.event.reservation)
             if order_id := _order_of(recorded):
                 orders.add(order_id)
         yield from self._compare_orders(orders, streams, counted)
+        for batch in batches(sorted(references), PAGE):
+            yield from self._compare_reservations(batch)
         yield from self._confirm_returns({(item.kind, item.subject) for item in returns.differences()})
 
     def _compare_orders(
@@ -122,8 +140,14 @@ class RecentStockReconciler:
     ) -> tuple[list[Difference], Counter[str]]:
         """Return the differences of these orders and streams, and the number of events of each order."""
         ledger, lengths = StockReconciler(), Counter[str]()
+        reservations = ReservationReconciler()
+        owners = {}  # the order that took each reservation over
         for recorded in self._read_orders(orders):
             _replay(ledger, recorded)
+            reservations.read(recorded.stream, recorded.event)
+            if isinstance(recorded.event, ReservationLinked) and recorded.event.units:
+                owners[recorded.event.reservation] = require_order_id(recorded.stream)
+                ledger.used_streams |= streams_of(recorded.event.units)
             lengths[require_order_id(recorded.stream)] += 1
             if isinstance(recorded.event, CHECKED_AFTER):
                 self.orders_to_check.add(require_order_id(recorded.stream))
@@ -136,8 +160,29 @@ class RecentStockReconciler:
                 state,
                 allocations={key: units for key, units in state.allocations.items() if order_of_key(key) in orders},
                 backorders={key: units for key, units in state.backorders.items() if key in orders},
+                reservations={key: own for key, own in state.reservations.items() if key in owners},
             )
-        return list(ledger.differences(counted)), lengths
+        return [*ledger.differences(counted), *reservations.differences(ledger.states, owners)], lengths
+
+    def _compare_reservations(self, references: Collection[str]) -> Iterator[Difference]:
+        """Compare those that no order has taken over, and that do not change while the stock is read."""
+        latest = self.stock.reservations.latest(references)
+        streams = streams_of(units for row in latest.values() for units in row.event.units)
+        cache = StockCache(self.stock, self.store.now, save_snapshots=False)
+        cache.read(streams)
+        reservations = ReservationReconciler()
+        compared = set()
+        for reference, row in self.stock.reservations.latest(references).items():
+            if row.version == latest[reference].version and not isinstance(row.event, ReservationOrdered):
+                reservations.read(row.stream, row.event)
+                compared.add(reference)
+        states = {
+            stream: replace(
+                state, reservations={key: own for key, own in state.reservations.items() if key in compared}
+            )
+            for stream, (state, _) in cache.book(streams).entries().items()
+        }
+        return reservations.differences(states, {})
 
     def _confirm_returns(self, candidates: set[tuple[str, str]]) -> Iterator[Difference]:
         """A read can start or end within a transaction's events, so a read of a longer period must agree."""

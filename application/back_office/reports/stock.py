@@ -17,13 +17,20 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.streams import stock_stream, warehouse_and_sku
 
-_STOCK_MOVEMENTS = (stocks.StockReceived, stocks.StockShipped, stocks.StockAdjusted, stocks.StockTransferred)
+_STOCK_MOVEMENTS = (
+    stocks.StockReceived,
+    stocks.StockShipped,
+    stocks.StockSold,
+    stocks.StockAdjusted,
+    stocks.StockTransferred,
+)
 
 
 class StockMovementRow(NamedTuple):
-    """A SKU's units on hand at one warehouse: `opening + received - shipped + adjusted + transferred = closing`.
+    """A SKU's units at one warehouse: `opening + received - shipped - sold + adjusted + transferred = closing`.
 
-    `in_transit` units were on their way to this warehouse at the end of the period.
+    Another system has `sold` the units of consumed reservations. `in_transit` units were on their way to this warehouse
+    at the end of the period.
     """
 
     warehouse: str
@@ -35,6 +42,7 @@ class StockMovementRow(NamedTuple):
     closing: int = 0
     transferred: int = 0
     in_transit: int = 0
+    sold: int = 0
 
 
 def stock_rows(store: HistoryStore, period: Period) -> Iterator[StockMovementRow]:
@@ -50,7 +58,7 @@ def stock_rows(store: HistoryStore, period: Period) -> Iterator[StockMovementRow
         row, event, is_later = totals[recorded.stream], recorded.event, recorded.recorded_at > end
         for kind, change in stocks.movements(event).items():
             row["opening"] -= change
-            row["closing" if is_later else kind] += -change if is_later or kind == "shipped" else change
+            row["closing" if is_later else kind] += -change if is_later or kind in {"shipped", "sold"} else change
         if is_later and isinstance(event, stocks.StockTransferred):
             destination = stock_stream(event.destination, warehouse_and_sku(recorded.stream)[1])
             totals[destination]["in_transit"] -= event.quantity

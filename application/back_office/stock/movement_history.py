@@ -183,6 +183,8 @@ def _movement(recorded: RecordedEvent, on_hand: int, *, personal_data: bool) -> 
         case stocks.StockShipped():
             order_id, parcel = split_fulfillment_id(event.fulfillment_id)
             return replace(base, cause="shipment", order_id=decode_id(order_id), parcel=parcel or None)
+        case stocks.StockSold():
+            return replace(base, cause="sale", reference=decode_id(event.reservation))
         case stocks.StockCounted():
             return replace(base, cause="count", at=event.counted_at, counted=event.quantity + event.packed)
         case _ if has_typed_reason(recorded) and not personal_data:

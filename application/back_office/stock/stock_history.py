@@ -63,6 +63,8 @@ def stock_as_of(
             incoming=sum(item.outstanding for item in stock.incoming.values()),
             in_transit=sum(item.outstanding for item in stock.incoming.values() if item.origin),
             known=key in booked,
+            reserved=stock.reserved,
+            sold=-totals[key]["sold"],
         )
 
 

@@ -190,7 +190,7 @@ class _AdjustForCounter(AdjustStock):
                 return [StockPlan()]
         if command.movement.needs_count:
             raise _Unconfirmed("the order was never imported. Record a stock count of the SKU")
-        takes_only_free_units = 0 < -command.quantity <= stock.unallocated()  # then a second booking harms no order
+        takes_only_free_units = 0 < -command.quantity <= stock.allocatable()  # then a second booking harms no order
         if corrections.may_include(command.quantity, period) and not takes_only_free_units:
             raise CommandRefused("an adjustment or a count may already cover it. Record a stock count of the SKU")
         if stock.on_hand + command.quantity < 0:

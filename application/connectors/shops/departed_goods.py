@@ -225,7 +225,8 @@ def _plan_parcel(draft: Draft, units: tuple[Units, ...], counter: str, *, is_in_
 
 
 def _in_stock(context: CommandContext, warehouse: str, sku: str, quantity: int) -> int:
-    return max(0, min(quantity, context.stock[stock_stream(warehouse, sku)].allocatable()))
+    stock = context.stock[stock_stream(warehouse, sku)]
+    return min(quantity, stock.unallocated()) if stock.is_tracked else quantity
 
 
 def _deduct(draft: Draft, number: int, period: stocks.Period) -> None:

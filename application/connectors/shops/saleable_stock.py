@@ -1,7 +1,7 @@
 """Calculate the stock that a shop may offer.
 
-The units on sale are those on hand, less all units that orders from any source still need, less the units that shops
-have reserved for orders which Orderwright has not taken, less the safety stock.
+The units on sale are those on hand, less those of reservations, less all units that orders from any source still need,
+less the units that shops have reserved for orders which Orderwright has not taken, less the safety stock.
 """
 
 from collections import Counter, defaultdict
@@ -31,6 +31,7 @@ class _Demand(NamedTuple):
 
     units: int
     last_parcel: int
+    reservation: str = ""  # which has some of these units
 
 
 class Figure(NamedTuple):
@@ -205,9 +206,12 @@ class SaleableStock:
                 digital = {line.number for line in view.placed.lines if line.digital}
                 physical = [units for units in view.order.to_plan() if units.line not in digital]
                 last_parcel = max(view.fulfillments, default=0)
+                linked = view.order.reservation if view.order.reserved else None
                 for units in physical:
                     earlier = demand[units.sku].get(view.order_id, _Demand(0, 0)).units
-                    demand[units.sku][view.order_id] = _Demand(earlier + units.quantity, last_parcel)
+                    demand[units.sku][view.order_id] = _Demand(
+                        earlier + units.quantity, last_parcel, linked.reservation if linked else ""
+                    )
         return demand
 
     def _book(self, skus: Collection[str]) -> StockBook:
@@ -222,8 +226,10 @@ class SaleableStock:
 
 
 def _free(levels: Sequence[Stock], demand: Mapping[str, _Demand]) -> int:
-    """Return the unallocated units less the demand, except for demand that was allocated after the orders were read."""
-    still_needed = Counter({order_id: item.units for order_id, item in demand.items()})
+    """Return the allocatable units less the demand that is neither reserved nor allocated since the orders were read."""
+    still_needed = Counter[str]()
+    for order_id, item in demand.items():
+        still_needed[order_id] = item.units - sum(stock.reserved_for(item.reservation) for stock in levels)
     for stock in levels:
         for parcel, quantity in stock.allocations.items():
             order_id, number = split_fulfillment_id(parcel)

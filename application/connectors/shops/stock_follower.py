@@ -517,7 +517,7 @@ def _weighed(row: ShopStockRow, product: Product) -> ShopStockRow:
 
 
 def _unallocated(stock: SkuStock) -> int:
-    return max(0, sum(level.allocatable() for level in stock.levels.values() if level.is_tracked))
+    return max(0, sum(level.unallocated() for level in stock.levels.values() if level.is_tracked))
 
 
 def _is_settled(row: ShopStockRow | None, product: Product) -> bool:

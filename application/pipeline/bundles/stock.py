@@ -20,6 +20,7 @@ def bundle_levels(sku: str, recipe: Recipe, components: Sequence[StockRow]) -> l
         here = [row for row in components if row.warehouse == warehouse]
         on_hand = complete_bundles(recipe, {row.sku: row.on_hand for row in here})
         unallocated = complete_bundles(recipe, {row.sku: row.on_hand - row.allocated for row in here})
+        unreserved = complete_bundles(recipe, {row.sku: row.on_hand - row.allocated - row.reserved for row in here})
         available = complete_bundles(recipe, {row.sku: row.available for row in here})
         with_incoming = complete_bundles(recipe, {row.sku: row.on_hand + row.incoming for row in here})
         with_transfers = complete_bundles(recipe, {row.sku: row.on_hand + row.in_transit for row in here})
@@ -29,7 +30,8 @@ def bundle_levels(sku: str, recipe: Recipe, components: Sequence[StockRow]) -> l
                 sku=decode_id(sku),
                 on_hand=on_hand,
                 allocated=on_hand - unallocated,
-                backordered=unallocated - available,
+                reserved=unallocated - unreserved,
+                backordered=unreserved - available,
                 available=available,
                 received=0,
                 shipped=0,

@@ -11,7 +11,7 @@ from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.payments.amount_notices import prepare_notice
 from orderwright.domain.process.payments.money_owed import has_storefront_debt, may_have_lost_repayments
 from orderwright.domain.process.returns.replacement_cash import report_replacement_cash
-from orderwright.domain.process.stock.backorders import update_reservations
+from orderwright.domain.process.stock.backorders import update_claims
 
 LatestRestore = Callable[[], Restore | None]
 
@@ -19,9 +19,9 @@ LatestRestore = Callable[[], Restore | None]
 def with_consequences(
     view: OrderView, changes: Changes, context: CommandContext, latest_restore: LatestRestore
 ) -> Changes:
-    """Add what the changes mean for the reservations, emails and debts of the order and its linked orders."""
+    """Add what the changes mean for the claims on stock, emails and debts of the order and its linked orders."""
     for order in (view, *context.linked.values()):
-        changes += update_reservations(order, after(order, changes), context)
+        changes += update_claims(order, after(order, changes), context)
         changes += prepare_notice(order, changes, context)
         if changes and order.order.placed and order.placed.storefront_repays:
             changes += request_recovery(after(order, changes), context, latest_restore)

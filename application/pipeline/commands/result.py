@@ -93,16 +93,20 @@ def effect_text(effect: _Summary, times: str) -> str:
 class StockChange(_Summary):
     """Units added to (positive) or removed from (negative) the stock on hand.
 
-    `destination` is set if the units are sent in a transfer, or return from a cancelled one.
+    `destination` is set if the units are sent in a transfer, or return from a cancelled one. `is_sale` is true for those
+    of a consumed reservation.
     """
 
     warehouse: str
     sku: str
     quantity: int
     destination: str = ""
+    is_sale: bool = False
 
     def _summary(self, times: str) -> str:
         units = f"{abs(self.quantity)} {times} {self.sku}"
+        if self.is_sale:
+            return f"sell {units} at {self.warehouse}"
         if not self.destination:
             return f"{'add' if self.quantity > 0 else 'write off'} {units} at {self.warehouse}"
         if self.quantity > 0:
@@ -195,6 +199,8 @@ class Effect(_Summary):
     """A recorded payment that no longer counts as received."""
     kept: Money | None = None
     """An excess, or the rest of a debt, that the shop keeps instead of repaying it."""
+    reserved: tuple[StockChange, ...] = ()
+    """The units that a reservation gains (positive) or frees (negative). They stay on hand."""
 
     def __repr__(self) -> str:
         return _repr_without_defaults(self)
@@ -230,6 +236,9 @@ class Effect(_Summary):
         if self.replacement_id:
             parts.append(f"create order {self.replacement_id} at no extra charge")
         parts += self._stock_parts(times)
+        for change in self.reserved:
+            verb = "reserve" if change.quantity > 0 else "free"
+            parts.append(f"{verb} {abs(change.quantity)} {times} {change.sku} at {change.warehouse}")
         if count := len(self.other_orders):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")
         if self.unbilled:
@@ -241,7 +250,7 @@ class Effect(_Summary):
         if rest := self.stock[SUMMARY_LINES:]:
             total = sum(change.quantity for change in rest)
             removal = "transfer" if all(change.destination for change in rest) else "write off"
-            verb = "add" if total > 0 else removal
+            verb = "add" if total > 0 else "sell" if rest[0].is_sale else removal
             parts.append(Text(f"{verb} ", plural(abs(total)), " of ", plural(len(rest), "more SKU")))
         parts += [effect_text(change, times) for change in self.incoming[:SUMMARY_LINES]]
         if more := self.incoming[SUMMARY_LINES:]:

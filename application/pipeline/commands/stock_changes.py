@@ -33,7 +33,7 @@ from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.core.context import Changes, StockBook, after, at_all_warehouses
 from orderwright.domain.process.steps import Context
 from orderwright.domain.process.stock import stock_losses as losses
-from orderwright.domain.process.stock.backorders import backordered_stock, update_reservations
+from orderwright.domain.process.stock.backorders import claimed_stock, update_claims
 from orderwright.domain.streams import fulfillment_number, split_fulfillment_id, warehouse_and_sku
 
 MAX_ORDERS = 1_000  # per transaction
@@ -273,7 +273,7 @@ class StockLoss:
     ) -> AppendRequest:
         """Build the request that takes the lost units from one order's parcels, and asks to check a missed parcel."""
         streams = self._streams({name: impact.lost[name] for name in parcels if name in impact.lost})
-        streams = [stream for stream in {*streams, *backordered_stock(view)} if stream in book]
+        streams = [stream for stream in {*streams, *claimed_stock(view)} if stream in book]
         versions = {stream: book.version(stream) for stream in streams}
         _, sku = warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
@@ -285,7 +285,7 @@ class StockLoss:
                 changes += losses.short_pick(after(view, changes), number, sku, quantity, self._adjust, context)
             if name == impact.missed:
                 changes += losses.request_count_check(after(view, changes), number, sku, self._adjust, context)
-        changes += update_reservations(view, after(view, changes), context)
+        changes += update_claims(view, after(view, changes), context)
         meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)
         return request_for(Transition.of(view, changes), self._policy, meta, versions)
 

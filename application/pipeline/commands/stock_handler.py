@@ -162,13 +162,16 @@ class StockHandler:
 
 
 def stock_changes(events: Iterable[tuple[str, Any]]) -> tuple[StockChange, ...]:
-    """Return the units that these events add to the stock on hand, write off or transfer."""
+    """Return the units that these events add to the stock on hand, write off, sell or transfer."""
     changes = []
     for stream, event in events:
         if isinstance(event, stocks.StockReceived | stocks.StockAdjusted | stocks.StockTransferred):
             warehouse, sku = warehouse_and_sku(stream)
             destination = event.destination if isinstance(event, stocks.StockTransferred) else ""
             changes.append(StockChange(warehouse, decode_id(sku), sum(stocks.movements(event).values()), destination))
+        elif isinstance(event, stocks.StockSold):
+            warehouse, sku = warehouse_and_sku(stream)
+            changes.append(StockChange(warehouse, decode_id(sku), -event.quantity, is_sale=True))
     return tuple(changes)
 
 

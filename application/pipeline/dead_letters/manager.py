@@ -21,7 +21,7 @@ from orderwright.application.pipeline.dead_letters import decisions
 from orderwright.application.pipeline.dead_letters.decisions import Change, DecisionContext, Operator, Outcome, Plan
 from orderwright.application.pipeline.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
 from orderwright.application.pipeline.dead_letters.resolution_instructions import advice
-from orderwright.application.pipeline.engine.append_requests import with_reservations
+from orderwright.application.pipeline.engine.append_requests import with_claims
 from orderwright.application.pipeline.engine.batch_processor import TransactionalStore
 from orderwright.application.pipeline.engine.loaded_order import LoadedOrder
 from orderwright.application.pipeline.engine.stock_cache import StockCache
@@ -52,7 +52,7 @@ from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments.earlier_refunds import awaits_decision
 from orderwright.domain.process.steps import Context, StockBook
-from orderwright.domain.process.stock.backorders import backordered_stock
+from orderwright.domain.process.stock.backorders import claimed_stock
 from orderwright.domain.streams import dead_letter_stream
 from orderwright.domain.text import Text
 
@@ -281,7 +281,7 @@ class DeadLetterManager:
         """Apply the plans. Return the IDs that had a version conflict and must be planned again."""
         wake_ups: list[tuple[str, str]] = []
         order_ids = sorted({record.run.order_id for record, _ in plans.values() if record.run})
-        streams = set().union(*(backordered_stock(order.view) for order in context.orders.values()))
+        streams = set().union(*(claimed_stock(order.view) for order in context.orders.values()))
         cache = StockCache(self.store.stock, self.store.now)
         cache.read(streams)
         with self.dead_letters.transaction() as decision:
@@ -297,7 +297,7 @@ class DeadLetterManager:
             for key, plan in applicable.items():
                 order = context.orders.get(plan.request.lock) if plan.request else None
                 if plan.request and order:
-                    applicable[key] = replace(plan, request=with_reservations(plan.request, order.view, step_context))
+                    applicable[key] = replace(plan, request=with_claims(plan.request, order.view, step_context))
             self._publish([plan.message for plan in applicable.values() if plan.message])
             conflicts = _append(decision, applicable)
             applied = {key: plan for key, plan in applicable.items() if key not in conflicts}

@@ -38,11 +38,11 @@ def build_append_request(
     )
 
 
-def with_reservations(request: AppendRequest, view: OrderView, context: Context) -> AppendRequest:
-    """Add what the request's events do to the order's reservations, and wake the orders that gain from that."""
+def with_claims(request: AppendRequest, view: OrderView, context: Context) -> AppendRequest:
+    """Add what the request's events do to the order's claims on stock, and wake the orders that gain from that."""
     mark = context.stock.savepoint()
     changed = after(view, tuple((stream, (event,)) for stream, event in request.events))
-    changes = backorders.update_reservations(view, changed, context)
+    changes = backorders.update_claims(view, changed, context)
     versions = {stream: context.stock.version(stream) - len(events) for stream, events in changes}
     return replace(
         request,

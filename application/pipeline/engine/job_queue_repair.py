@@ -14,7 +14,7 @@ from typing import Protocol
 from orderwright.application.pipeline.damaged_orders import omit
 from orderwright.application.pipeline.feed.reader import LogReader, Progress
 from orderwright.application.pipeline.order_views import PAGE, read_views, readable_views
-from orderwright.application.pipeline.ports.store import EventReader
+from orderwright.application.pipeline.ports.store import EventReader, ReservationStore
 from orderwright.application.support.diagnostics.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.id_encoding import shell_quote_id
@@ -34,11 +34,15 @@ class JobQueueStore(EventReader, Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RebuildResult:
-    """Rebuild counts: orders scanned, jobs that should exist (`wanted`) and jobs that had to be inserted."""
+    """Rebuild counts: orders scanned, jobs that should exist (`wanted`) and jobs that had to be inserted.
+
+    `reservations` is the number of stock reservations whose end had to be restored.
+    """
 
     orders: int
     wanted: int
     missing: int
+    reservations: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +63,12 @@ def rebuild_job_queue(
         jobs = [job for view in views for job in _expected_jobs(view, policy)]
         orders, required, missing = orders + len(views), required + len(jobs), missing + store.enqueue_missing(jobs)
     return RebuildResult(orders=orders, wanted=required, missing=missing)
+
+
+def rebuild_reservation_ends(store: EventReader, reservations: ReservationStore) -> int:
+    """Derive the table from which the relay expires reservations. Return how many rows were missing or wrong."""
+    pages = LogReader(store, on_damage=omit).pages("reservation", size=PAGE)
+    return sum(reservations.repair({recorded.event.reservation for recorded in page}) for page in pages if page)
 
 
 def audit(

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from orderwright.application.pipeline.engine.batch_part import Part
 from orderwright.application.pipeline.ports.store import AppendRequest, RecordedEvent
 from orderwright.domain.process.steps import StockBook
+from orderwright.domain.process.stock.backorders import claimed_stock
 from orderwright.domain.stock import StockAllocated, StockEvent, StockShipped
 from orderwright.domain.streams import split_fulfillment_id
 
@@ -27,7 +28,7 @@ def may_decide_before_lock(part: Part, cached: StockBook) -> bool:
     Each allocation of an untracked SKU also adjusts its stock, so concurrent workers would always have to repeat it.
     Repeating the step of a failed call would spend the retry budget twice.
     """
-    if part.linked or any(order.view.order.backorders for order in part.orders.values()):
+    if part.linked or any(claimed_stock(order.view) for order in part.orders.values()):
         return False
     if any(isinstance(response, Exception) for inputs in part.inputs.values() for _, response in inputs.responses):
         return False
@@ -58,7 +59,7 @@ def rebase(
     savepoint = locked.savepoint()
     for stream, event in events:
         locked.apply(stream, [event])
-    if any(locked[stream].unallocated() < 0 for stream in missed_counts):
+    if any(locked[stream].unallocated() < locked[stream].reserved for stream in missed_counts):
         locked.roll_back(savepoint)
         return None
     return [_with_later_versions(request, missed_counts) for request in requests]

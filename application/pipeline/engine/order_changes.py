@@ -6,7 +6,7 @@ from orderwright.application.pipeline.engine.loaded_order import LoadedOrder
 from orderwright.domain import process as processes
 from orderwright.domain.process import ProcessEvent
 from orderwright.domain.process.steps import Context, StepResult
-from orderwright.domain.process.stock.backorders import update_reservations
+from orderwright.domain.process.stock.backorders import update_claims
 from orderwright.domain.streams import is_stock_stream
 
 
@@ -30,7 +30,7 @@ class OrderChanges:
         return self._current
 
     def apply(self, result: StepResult) -> None:
-        """Add a step's events, and the changes to the order's stock reservations that follow from them."""
+        """Add a step's events, and the changes to the order's claims on stock that follow from them."""
         before = self.view
         self._orders_to_wake += result.wakes
         written: dict[str, int] = {}
@@ -44,8 +44,8 @@ class OrderChanges:
                 self.view = processes.extend(self.view, stream, events)  # type: ignore[arg-type]
             elif stream not in self.expected_versions:  # the step has already applied its events to the stock
                 self.expected_versions[stream] = self._context.stock.version(stream) - written[stream]
-        if self.view is not before and (reservations := update_reservations(before, self.view, self._context)):
-            self.apply(StepResult(changes=reservations))
+        if self.view is not before and (claims := update_claims(before, self.view, self._context)):
+            self.apply(StepResult(changes=claims))
 
     def add_process_event(self, event: ProcessEvent) -> None:
         """Add an event to the stream that records the progress of the order's jobs."""

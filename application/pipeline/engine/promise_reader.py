@@ -51,6 +51,9 @@ def _supplies(book: StockBook, sku: str, warehouses: Collection[str], order_ids:
         stock = book[stock_stream(warehouse, sku)]
         arrivals = [Arrival(item.expected_on, item.outstanding) for item in stock.incoming.values() if item.expected_on]
         supplies[warehouse] = Supply(
-            unallocated=stock.unallocated(), queued=queued[warehouse], arrivals=arrivals, places=places[warehouse]
+            unallocated=stock.unallocated() - stock.reserved,
+            queued=queued[warehouse],
+            arrivals=arrivals,
+            places=places[warehouse],
         )
     return supplies

@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from orderwright.application.pipeline.engine.append_requests import build_append_request, with_reservations
+from orderwright.application.pipeline.engine.append_requests import build_append_request, with_claims
 from orderwright.application.pipeline.engine.batch_part import BatchFeature, LinkedOrders, Part
 from orderwright.application.pipeline.engine.loaded_order import LoadedOrder
 from orderwright.application.pipeline.engine.order_runner import AdvanceResult, Inputs
@@ -27,7 +27,7 @@ from orderwright.domain.process.returns.found_parcels import hold_unneeded_repla
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.returns.replacement_cash import report_replacement_cash
 from orderwright.domain.process.steps import Context
-from orderwright.domain.process.stock.backorders import backordered_stock
+from orderwright.domain.process.stock.backorders import claimed_stock
 from orderwright.domain.streams import process_stream
 
 
@@ -61,7 +61,7 @@ class ReplacementHolds(BatchFeature):
         originals = read_originals(self.store, view).originals if view.reports_cash() else ()
         replacements = read_replacements(self.store, view)
         for replacement in replacements.values():
-            part.stock_streams |= at_all_warehouses(backordered_stock(replacement), self.warehouses)
+            part.stock_streams |= at_all_warehouses(claimed_stock(replacement), self.warehouses)
 
         def requests(result: AdvanceResult, context: Context) -> list[AppendRequest]:
             cash = _cash_requests(originals, replacements, result, context) if originals else []
@@ -125,5 +125,5 @@ def _hold_requests(
         before, after = LoadedOrder.of(replacement, context.policy), LoadedOrder.of(held, context.policy)
         meta = replace(original.meta, command_id=f"linked:{order_id}:{stream}:{version}", correlation_id=order_id)
         request = build_append_request(before, after, events, meta, {stream: version})
-        requests.append(with_reservations(request, replacement, context))
+        requests.append(with_claims(request, replacement, context))
     return requests

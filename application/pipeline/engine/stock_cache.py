@@ -6,7 +6,8 @@ after a set number of events.
 """
 
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 
 from orderwright.application.pipeline.ports.store import RecordedEvent, StockStore, Transaction
@@ -15,11 +16,12 @@ from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import Ledger
 
 MAX_STREAMS = 10_000
-MAX_ENTRIES = 1_000_000  # limit on allocations and backorders across all cached streams
+MAX_ENTRIES = 1_000_000  # limit on allocations, backorders and reservations across all cached streams
 EVENTS_PER_READ = 500
 STREAMS_PER_READ = 100
 NEVER = datetime.min.replace(tzinfo=UTC)
 FRESH_FOR = timedelta(seconds=0.5)  # so few events arrive in this time that reading them under the lock is cheap
+POOLED_FOR = timedelta(seconds=1)
 
 
 def snapshot_interval(ledger: Ledger) -> int:
@@ -45,12 +47,12 @@ class StockCache:
     def __contains__(self, stream: str) -> bool:
         return stream in self._ledgers
 
-    def read(self, streams: Collection[str]) -> None:
-        """Load or refresh these streams without locking them."""
+    def read(self, streams: Collection[str], *, max_age: timedelta = FRESH_FOR) -> None:
+        """Load these streams without locking them, or refresh those that were read at least `max_age` ago."""
         uncached = sorted(stream for stream in set(streams) if stream not in self._ledgers)
-        since = self._clock() - FRESH_FOR
+        since = self._clock() - max_age
         if stale := [
-            stream for stream in set(streams).difference(uncached) if self._refreshed_at.get(stream, NEVER) < since
+            stream for stream in set(streams).difference(uncached) if self._refreshed_at.get(stream, NEVER) <= since
         ]:
             self._catch_up(stale)
         for chunk in batches(uncached, STREAMS_PER_READ):
@@ -133,3 +135,28 @@ class StockCache:
             ledgers = {stream: self._ledgers[stream] for stream in self._snapshots_due}
             self._store.save_snapshots({stream: (ledger.stock(), ledger.version) for stream, ledger in ledgers.items()})
             self._snapshots_due.clear()
+
+
+class StockCachePool:
+    """Lends caches to the threads of a process, so that a request does not load all reservations of a popular SKU.
+
+    Unlike a worker, a client does not notice that a restore has removed the events which it has cached. The pool therefore
+    discards each cache after `POOLED_FOR`, which is shorter than any restore or failover.
+    """
+
+    def __init__(self, store: StockStore, clock: Callable[[], datetime]) -> None:
+        self._store = store
+        self._clock = clock
+        self._idle: list[tuple[StockCache, datetime]] = []
+
+    @contextmanager
+    def borrow(self) -> Iterator[StockCache]:
+        """Lend a cache. The borrower commits or undoes its changes. After an error, the cache is discarded."""
+        now = self._clock()
+        cache, created_at = StockCache(self._store, self._clock), now
+        with suppress(IndexError):
+            idle = self._idle.pop()
+            if timedelta(0) <= now - idle[1] < POOLED_FOR:
+                cache, created_at = idle
+        yield cache
+        self._idle.append((cache, created_at))

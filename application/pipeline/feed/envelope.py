@@ -51,7 +51,7 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
     """When the database stored the event."""
     event: E_co
     order_id: str | None = None
-    """The order that the event concerns, if any. Stock allocations and backorders have one too."""
+    """The order that the event concerns, if any. Stock allocations, backorders and `ReservationOrdered` have one too."""
     parcel: int | None = None
     """The parcel number, if the event concerns one parcel."""
     warehouse: str | None = None
@@ -90,6 +90,7 @@ def public_envelope(position: int, stream: str, event: E, recorded_at: datetime)
     warehouse = sku = None
     if category == "stock":
         warehouse, sku = map(decode_id, streams.warehouse_and_sku(stream))
+    if category in {"stock", "reservation"}:
         order_id = getattr(event, "order_id", "")
     if not parcel and (fulfillment := getattr(event, "fulfillment_id", "")):
         owner, parcel = streams.split_fulfillment_id(fulfillment)
@@ -142,7 +143,7 @@ def _redact_unencrypted(value: Note) -> Note:
 _Converter = Callable[[Any], Any]
 _BY_FIELD_NAME: dict[str, _Converter] = {
     **dict.fromkeys(("order_id", "fulfillment_id", "capture_id", "stood_down", "sku"), decode_id),
-    **dict.fromkeys(("paid_order_id", "replacement_id", "variation"), decode_id),
+    **dict.fromkeys(("paid_order_id", "replacement_id", "variation", "reservation"), decode_id),
     **dict.fromkeys(("token", "payment_token"), _redact),
     **dict.fromkeys(("person", "note", "paid_by_note"), _redact_unencrypted),
 }

@@ -8,16 +8,28 @@ from orderwright.domain.public_model import PublicModel
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Accepted(PublicModel):
-    """The order is new and stored."""
+    """The order is new and stored.
+
+    Attributes:
+        order_id: The order's ID.
+        is_reserved: Whether the order's `reservation` covered all its goods. None if it named no reservation.
+    """
 
     order_id: str
+    is_reserved: bool | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlreadyKnown(PublicModel):
-    """An identical order was already accepted. Nothing changed."""
+    """An identical order was already accepted. Nothing changed.
+
+    Attributes:
+        order_id: The order's ID.
+        is_reserved: Whether the order's `reservation` covered all its goods. None if it named no reservation.
+    """
 
     order_id: str
+    is_reserved: bool | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,6 +23,7 @@ class _Reply(BaseModel):
     order_id: str | None
     status: Literal["accepted", "already_known", "refused"]
     errors: Annotated[list[_Error], Field(max_length=100)] = []
+    is_reserved: bool | None = None
 
 
 def encode_outcome(outcome: Outcome) -> bytes:
@@ -30,7 +31,8 @@ def encode_outcome(outcome: Outcome) -> bytes:
     if isinstance(outcome, Refused):
         return orjson.dumps({"order_id": outcome.order_id, "status": "refused", "errors": outcome.errors})
     status = "accepted" if isinstance(outcome, Accepted) else "already_known"
-    return orjson.dumps({"order_id": outcome.order_id, "status": status, "errors": []})
+    reservation = {} if outcome.is_reserved is None else {"is_reserved": outcome.is_reserved}
+    return orjson.dumps({"order_id": outcome.order_id, "status": status, "errors": [], **reservation})
 
 
 def decode_outcome(body: bytes) -> Outcome:
@@ -43,4 +45,4 @@ def decode_outcome(body: bytes) -> Outcome:
         errors = tuple(FieldError(field=error.field, reason=error.reason) for error in reply.errors)
         return Refused(order_id=reply.order_id, errors=errors)
     kind = Accepted if reply.status == "accepted" else AlreadyKnown
-    return kind(order_id=reply.order_id or "")
+    return kind(order_id=reply.order_id or "", is_reserved=reply.is_reserved)

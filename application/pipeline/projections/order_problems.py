@@ -36,7 +36,7 @@ ROUTINE_EVENTS = frozenset(
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
         *(parcels.ParcelPrinted, parcels.PrintoutsDiscarded),
-        *(orders.StockReserved, orders.ContactChanged, ParcelReported, CommentAdded),
+        *(orders.StockReserved, orders.ReservationLinked, orders.ContactChanged, ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

@@ -84,6 +84,8 @@ class StockRow:
     incoming: int = 0
     in_transit: int = 0
     known: bool = True
+    reserved: int = 0
+    sold: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ _DELIVERY_EVENTS = frozenset({stock.StockExpected, stock.StockReceived, stock.In
 
 @dataclass(slots=True)
 class StockLevel:
-    """A stock level row. Fields are in column order, without the generated column.
+    """A stock level row. Fields are in column order.
 
     `count_requested_at` and `count_requested_for` are the time and the transfer of an open `StockCountRequested`.
     """
@@ -39,6 +39,12 @@ class StockLevel:
     known: bool = False
     count_requested_at: datetime | None = None
     count_requested_for: str | None = None
+    reserved: int = 0
+    sold: int = 0
+
+    @property
+    def available(self) -> int:
+        return self.on_hand - self.allocated - self.reserved - self.backordered
 
 
 @dataclass(slots=True)
@@ -110,6 +116,11 @@ def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
             level.allocated -= event.quantity
             level.on_hand -= event.quantity
             level.shipped += event.quantity
+        case stock.StockReservationChanged:
+            level.reserved += event.change
+        case stock.StockSold:
+            level.on_hand -= event.quantity
+            level.sold += event.quantity
         case _ if isinstance(event, stock.BookingEvent):
             moved = stock.movements(event)
             level.on_hand += sum(moved.values())

@@ -1,1 +1,1 @@
-"""Rules and steps for an order's stock: allocation, backorders, promise dates and stock losses."""
+"""Rules and steps for an order's stock: allocation, backorders, reservations, promise dates and stock losses."""

@@ -60,7 +60,7 @@ class Place(NamedTuple):
 
 
 class Supply(Struct, frozen=True, kw_only=True):
-    """One SKU at one warehouse. `places` has the orders that were asked for, wherever they wait."""
+    """One SKU at one warehouse, without its reserved units. `places` has the requested orders, wherever they wait."""
 
     unallocated: int = 0
     queued: Queued = Queued()

@@ -184,6 +184,8 @@ class _Story(Formatter):
                 return "RiskAssessed.suspicious"
             case orders.FulfillmentPlanned() if any(item.units.quantity for item in event.backorders):
                 return "FulfillmentPlanned.backordered"
+            case orders.ReservationLinked(is_complete=False):
+                return "ReservationLinked.partial" if event.units else "ReservationLinked.missed"
             case payments.Authorized() if event.taken:
                 return "Authorized.prepaid"
             case payments.Voided(amount=Money(amount=0)):
@@ -254,6 +256,8 @@ class _Story(Formatter):
                 values["parcel"] = event.subject()
                 values["price"] = event.price if event.price.amount else None
                 values["cost"] = event.cost if event.cost.amount else None
+            case orders.ReservationLinked():
+                values["reservation"] = decode_id(event.reservation)
             case orders.ContactChanged() | orders.TextsChanged():
                 values["changed"] = event.description()
             case _ if isinstance(event, StepEvent):

@@ -1,4 +1,4 @@
-"""The page of one SKU, with its levels, waiting orders, expected deliveries and history, and the history's export."""
+"""The page of one SKU, with its levels, reservations, waiting orders, deliveries and history, and the history's export."""
 
 from itertools import islice
 
@@ -14,6 +14,7 @@ from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Ro
 
 PAGE_SIZE = 50
 MAX_WAITING_ORDERS = 20  # per warehouse
+MAX_RESERVATIONS = 50
 
 
 def show(context: RequestContext) -> Page:
@@ -32,6 +33,7 @@ def show(context: RequestContext) -> Page:
         for name, stock in levels.items()
         if stock.backordered
     }
+    reservations = queries.reservations.holding(levels.values(), MAX_RESERVATIONS + 1)
     catalog = context.runtime.bundle_catalog()
     data = {
         "sku": decode_id(sku),
@@ -40,6 +42,8 @@ def show(context: RequestContext) -> Page:
         "recipe": catalog.recipe(sku),
         "levels": levels,
         "waiting": waiting,
+        "reservations": reservations[:MAX_RESERVATIONS],
+        "has_more_reservations": len(reservations) > MAX_RESERVATIONS,
         "warehouse": warehouse,
         "history": history,
     }

@@ -35,7 +35,7 @@ def receive(request):
 
 @transaction.atomic
 def update_stock(level, sequence):
-    """This shop has one warehouse. `available` already excludes the units of the orders that Orderwright knows."""
+    """This shop has one warehouse. `available` already excludes the reserved and the allocated units."""
     latest, _ = StockUpdate.objects.select_for_update().get_or_create(sku=level["sku"])
     if sequence > latest.sequence:
         StockRecord.objects.filter(partner_sku=level["sku"]).update(num_in_stock=level["available"], num_allocated=0)

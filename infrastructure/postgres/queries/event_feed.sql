@@ -6,7 +6,7 @@ SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.meta::
 FROM {source} AS e
 WHERE e.position > %(after)s AND e.position <= %(up_to)s
   AND (%(types)s::text[] IS NULL OR e.type = ANY (%(types)s::text[])
-    OR (e.type <> ALL (%(known)s::text[]) AND NOT e.stream ^@ ANY ('{stock-,letter-}')))
+    OR (e.type <> ALL (%(known)s::text[]) AND NOT e.stream ^@ ANY ('{stock-,reservation-,letter-}')))
   AND (e.recorded_at BETWEEN coalesce(%(since)s::timestamptz, '-infinity')
     AND coalesce(%(until)s::timestamptz, 'infinity')) IS TRUE
 ORDER BY e.position

@@ -34,7 +34,7 @@ ON CONFLICT DO NOTHING
 
 -- name: levels
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, l.received, l.shipped, l.adjusted, l.position,
-    l.updated_at, l.transferred, l.known, l.count_requested_at, l.count_requested_for
+    l.updated_at, l.transferred, l.known, l.count_requested_at, l.count_requested_for, l.reserved, l.sold
 FROM unnest(%(warehouses)b::text[], %(skus)b::text[]) AS k(warehouse, sku)
 JOIN stock_levels_v1 l USING (warehouse, sku)
 
@@ -60,7 +60,8 @@ LIMIT %(limit)s
 
 -- name: stock
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, greatest(l.available, 0), l.received, l.shipped,
-    l.adjusted, l.updated_at, l.transferred, coalesce(d.incoming, 0), coalesce(d.in_transit, 0), l.known
+    l.adjusted, l.updated_at, l.transferred, coalesce(d.incoming, 0), coalesce(d.in_transit, 0), l.known,
+    l.reserved, l.sold
 FROM stock_levels_v1 l
 CROSS JOIN LATERAL (
     SELECT sum(outstanding)::bigint AS incoming, sum(outstanding) FILTER (WHERE origin <> '')::bigint AS in_transit
@@ -102,7 +103,7 @@ WHERE t.claimed > 0
 -- One statement, so that the levels, queues and deliveries are from the same moment. The arrays are in subqueries, so
 -- that PostgreSQL reuses the plan; planning takes longer than execution.
 -- name: supplies
-SELECT l.sku, l.warehouse, l.on_hand - l.allocated,
+SELECT l.sku, l.warehouse, l.on_hand - l.allocated - l.reserved,
     (SELECT json_build_array(coalesce(sum(b.claimed - b.local), 0), coalesce(sum(b.local), 0)) FROM stock_queue_blocks_v1 b
      WHERE b.sku = l.sku AND b.warehouse = l.warehouse),
     (SELECT json_agg(json_build_array(d.expected_on, d.outstanding)) FROM stock_deliveries_v1 d

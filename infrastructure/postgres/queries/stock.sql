@@ -58,7 +58,8 @@ FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)
 CROSS JOIN LATERAL (
     SELECT FROM events e
     WHERE e.stream = s.stream AND e.recorded_at <= s.at
-      AND (e.type IN ('StockReceived', 'StockShipped', 'StockAdjusted', 'StockTransferred', 'StockTrackingChanged')
+      AND (e.type IN ('StockReceived', 'StockShipped', 'StockSold', 'StockAdjusted', 'StockTransferred',
+            'StockTrackingChanged')
         OR e.data ->> 'origin' <> '')
     ORDER BY e.version LIMIT 1) AS moved
 
@@ -73,7 +74,8 @@ FROM unnest(%(streams)b::text[], %(values)b::integer[]) AS s(stream, after)
 CROSS JOIN LATERAL (
     SELECT e.position, e.version, e.type, e.schema, e.data FROM events e
     WHERE e.stream = s.stream AND e.version > s.after
-      AND e.type NOT IN ('StockAllocated', 'StockShipped', 'AllocationReleased', 'StockBackordered', 'BackorderWithdrawn')
+      AND e.type NOT IN ('StockAllocated', 'StockShipped', 'AllocationReleased', 'StockBackordered', 'BackorderWithdrawn',
+        'StockReservationChanged', 'StockSold')
     OFFSET 0) AS b
 ORDER BY b.position
 

@@ -11,6 +11,7 @@ from contextlib import closing
 from functools import partial
 
 from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
+from tests.kit.goods.reservations import RESERVATION_ACTIONS, ReservingWarehouse
 from tests.kit.goods.service import SERVICE_ACTIONS, ServiceWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.repetitions import REPETITIONS, describe_repetitions
@@ -19,6 +20,12 @@ MODELS = {
     "staff": (Warehouse, ACTIONS),
     "paper": (PaperWarehouse, PAPER_ACTIONS),
     "service": (ServiceWarehouse, SERVICE_ACTIONS),
+    "reservations": (ReservingWarehouse, RESERVATION_ACTIONS),
+}
+HELP = {
+    "paper": "let the packer work from paper",
+    "service": "let warehouse services ship",
+    "reservations": "let customers and another system reserve stock",
 }
 
 
@@ -29,7 +36,7 @@ def main():
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
     modes = parser.add_mutually_exclusive_group()
-    for mode, text in {"paper": "let the packer work from paper", "service": "let warehouse services ship"}.items():
+    for mode, text in HELP.items():
         modes.add_argument(f"--{mode}", dest="mode", action="store_const", const=mode, default="staff", help=text)
     options = parser.parse_args()
     if options.seed is None:

@@ -18,10 +18,11 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.shipping import departures, goods_checks, picking, printouts
 from orderwright.domain.process.shipping.parcel_state import ParcelState
 from orderwright.domain.process.stock import backorders, parcel_contents, promise_dates, stock_losses
-from orderwright.domain.stock import counts
+from orderwright.domain.stock import Stock, counts
 from orderwright.domain.stock.backorder_queue import BackorderQueue
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.paper import PAPER_ACTIONS, PaperWarehouse
+from tests.kit.goods.reservations import RESERVATION_ACTIONS, ReservingWarehouse
 from tests.kit.goods.service import SERVICE_ACTIONS, ServiceWarehouse
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 from tests.kit.parameters import slow_after
@@ -68,6 +69,8 @@ def play(seed, actions=ACTIONS):
     """Play a history. With fewer actions, every customer pays with a token of the simulator."""
     if "pack_from_paper" in actions:
         model = PaperWarehouse(seed)
+    elif "reserve" in actions:
+        model = ReservingWarehouse(seed)
     elif "send_box" in actions:
         model = ServiceWarehouse(seed)
     else:
@@ -96,6 +99,20 @@ def is_found(invariant, known_seed, actions=UNCHECKED_ACTIONS):
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed, UNCHECKED_ACTIONS if seed in REGRESSION_SEEDS else ACTIONS)
     assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.parametrize(
+    "seed", [*slow_after(1, range(5)), *(pytest.param(seed, marks=pytest.mark.night) for seed in range(5, 40))]
+)
+def test_reservations_keep_their_units(seed):
+    model, violations = play(seed, RESERVATION_ACTIONS)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.night
+def test_the_model_finds_an_order_that_takes_reserved_units(monkeypatch):
+    monkeypatch.setattr(Stock, "allocatable", Stock.unallocated)
+    assert any("took reserved units" in text for seed in range(20) for text in play(seed, RESERVATION_ACTIONS)[1])
 
 
 @pytest.mark.night

@@ -7,7 +7,7 @@ from tests.kit.checker.evidence import Evidence
 from tests.kit.checker.state_machines import FIRST_EVENTS, stream_violations
 from tests.kit.checker.verdict import Findings
 
-NON_ORDER_CATEGORIES = {"stock", "letter"}  # streams that belong to no order
+NON_ORDER_CATEGORIES = {"stock", "reservation", "letter"}  # streams that belong to no order
 
 
 def versions_are_consecutive(evidence: Evidence) -> Findings:

@@ -54,7 +54,7 @@ class Event:
     @property
     def order_id(self) -> str:
         """The ID of the order that the event concerns, or an empty string."""
-        if self.category == "letter":
+        if self.category in {"letter", "reservation"}:
             return ""
         if self.category == "stock":
             fulfillment = str(self.data.get("fulfillment_id", ""))

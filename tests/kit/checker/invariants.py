@@ -86,6 +86,7 @@ def _payment_and_stock_invariants(expect: Expect) -> list[Invariant]:
     sums = _combine(payments.sums_are_equal, payments.closed_orders_hold_no_funds)
     conserved = _combine(
         inventory.stock_is_conserved,
+        inventory.reservations_keep_their_units,
         inventory.transfers_add_up,
         inventory.short_picks_are_written_off,
         inventory.departures_are_deducted_once,

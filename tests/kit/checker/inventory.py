@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from itertools import groupby
 
 from tests.kit.checker.evidence import Event, Evidence
 from tests.kit.checker.reference_model import OrderModel, StockModel, by_line, fold, fold_stock
@@ -22,6 +23,28 @@ def stock_is_conserved(evidence: Evidence) -> Findings:
             model.apply(event)
             if not 0 <= model.allocated <= model.on_hand:
                 yield stream, f"has {model.on_hand} on hand, {model.allocated} allocated after version {event.version}"
+
+
+def reservations_keep_their_units(evidence: Evidence) -> Findings:
+    """Check that only a loss of stock, or goods that left unplanned, take units that are reserved."""
+    unplanned = {event.meta["command_id"] for event in evidence.of_type("SentAnyway")}
+    for stream in {event.stream for event in evidence.of_type("StockReservationChanged")}:
+        model = StockModel()
+        is_tracked = True
+        for command_id, commit in groupby(evidence.streams[stream], key=lambda event: event.meta["command_id"]):
+            lacked = max(0, model.allocated + model.carts.total() - model.on_hand)
+            lost = 0
+            for event in commit:
+                if event.type == "StockReservationChanged":
+                    if model.carts[event.data["reservation"]] + event.data["change"] != event.data["quantity"]:
+                        yield stream, f"version {event.version} has the wrong change"
+                elif event.type == "StockAdjusted" or (event.type == "StockShipped" and command_id in unplanned):
+                    lost += max(0, event.data["quantity"] * (-1 if event.type == "StockAdjusted" else 1))
+                elif event.type == "StockTrackingChanged":
+                    is_tracked = event.data["is_tracked"]
+                model.apply(event)
+            if is_tracked and model.allocated + model.carts.total() - model.on_hand > lacked + lost:
+                yield stream, f"{command_id} took reserved units"
 
 
 def transfers_add_up(evidence: Evidence) -> Findings:

@@ -166,13 +166,15 @@ def _stock_levels(evidence: Evidence, events: list[Event]) -> Findings:
             "on_hand": model.on_hand,
             "allocated": model.allocated,
             "backordered": backordered,
-            "available": model.on_hand - model.allocated - backordered,
+            "available": model.on_hand - model.allocated - model.carts.total() - backordered,
             "received": model.received,
             "shipped": model.shipped,
             "adjusted": model.adjusted,
             "position": last.position,
             "updated_at": _timestamp(last.recorded_at),
         } | ({"transferred": model.transferred, "known": model.known} if has_deliveries else {})
+        if model.carts:
+            levels[warehouse, sku] |= {"reserved": model.carts.total(), "sold": model.sold}
         deliveries.update({(warehouse, sku, name): row for name, row in model.deliveries.items()})
         queue.update({(warehouse, sku, order_id): {"quantity": n} for order_id, n in model.queue.items() if n})
     yield from _compare("stock_levels", _indexed(evidence.rows("stock_levels_v1"), "warehouse", "sku"), levels)

@@ -655,22 +655,27 @@ def fold(order_id: str, events: Iterable[Event]) -> OrderModel:
 
 @dataclass(slots=True)
 class StockModel:
-    """The stock of one SKU at one warehouse. `allocations` is keyed by fulfillment ID, `queue` by order ID."""
+    """The stock of one SKU at one warehouse. `allocations` is keyed by fulfillment ID, `queue` by order ID.
+
+    `carts` has the units of reservations by reference, and `reserved` those that an order in the queue does not lack.
+    """
 
     received: int = 0
     adjusted: int = 0
     shipped: int = 0
+    sold: int = 0
     transferred: int = 0
     known: bool = False
     deliveries: dict[str, dict[str, Any]] = field(default_factory=dict)
     allocations: Counter[str] = field(default_factory=Counter)
     queue: dict[str, int] = field(default_factory=dict)
     reserved: dict[str, int] = field(default_factory=dict)
+    carts: Counter[str] = field(default_factory=Counter)
     last: Event | None = None
 
     @property
     def on_hand(self) -> int:
-        return self.received + self.adjusted + self.transferred - self.shipped
+        return self.received + self.adjusted + self.transferred - self.shipped - self.sold
 
     @property
     def allocated(self) -> int:
@@ -697,6 +702,10 @@ class StockModel:
             case "StockBackordered":
                 self.queue[data["order_id"]] = data["quantity"]
                 self.reserved[data["order_id"]] = data.get("reserved", 0)
+            case "StockReservationChanged":
+                self.carts[data["reservation"]] = data["quantity"]
+            case "StockSold":
+                self.sold += data["quantity"]
             case "BackorderWithdrawn":
                 self.queue.pop(data["order_id"], None)
             case _:

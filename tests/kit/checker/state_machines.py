@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from tests.kit.checker.clients import SYSTEM_ACTORS
 from tests.kit.checker.custom_step_model import step_violations
-from tests.kit.checker.evidence import Event
+from tests.kit.checker.evidence import Event, parse_timestamp
 from tests.kit.checker.reference_model import parcel_kind
 
 Table = dict[tuple[str, str], str]
@@ -20,6 +20,7 @@ _ORDER = """
     open         HoldPlaced             open
     open         HoldReleased           open
     open         StockReserved          open
+    open         ReservationLinked      open
     open         FulfillmentPlanned     planned
     open         CancellationRequested  cancelling
     open         CancellationRefused    open
@@ -378,7 +379,7 @@ _PARCEL_TABLES = {
 _STOCK = {
     *("StockReceived", "StockAllocated", "StockBackordered", "BackorderWithdrawn", "AllocationReleased"),
     *("StockShipped", "StockAdjusted", "StockCounted", "StockExpected", "IncomingStockCancelled", "StockTransferred"),
-    *("StockCountRequested", "StockTrackingChanged"),
+    *("StockCountRequested", "StockTrackingChanged", "StockReservationChanged", "StockSold"),
 }
 _DELIVERY_RESULTS = (["Delivered"], ["Undelivered"])
 FIRST_EVENTS = {category: [event for state, event in table if state == "new"] for category, table in _TABLES.items()}
@@ -590,6 +591,21 @@ def _stock_rules(events: Sequence[Event]) -> Iterator[str]:
     yield from (f"{event.type} is not a stock event" for event in events if event.type not in _STOCK)
 
 
+def _reservation_rules(events: Sequence[Event]) -> Iterator[str]:
+    last = "ReservationReleased"
+    for event in events:
+        is_legal = last == "ReservationPlaced" or (
+            event.type == "ReservationPlaced" and last in {"ReservationReleased", "ReservationExpired"}
+        )
+        if not (is_legal and event.type.startswith("Reservation")):
+            yield f"{event.type} follows {last}"
+        if event.type == "ReservationExpired" and parse_timestamp(event.data["at"]) < parse_timestamp(
+            event.data["until"]
+        ):
+            yield "expired early"
+        last = event.type
+
+
 def _process_rules(events: Sequence[Event]) -> Iterator[str]:
     done: set[tuple[str, int, int]] = set()
     failed: set[tuple[str, int, int]] = set()
@@ -660,6 +676,7 @@ _RULES: dict[str, Callable[[Sequence[Event]], Iterator[str]]] = {
     "fulfillment": _fulfillment_rules,
     "returns": _return_rules,
     "stock": _stock_rules,
+    "reservation": _reservation_rules,
     "process": _process_rules,
     "letter": _dead_letter_rules,
 }

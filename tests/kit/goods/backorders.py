@@ -19,7 +19,7 @@ from tests.kit.goods.shop import WAREHOUSES
 
 
 class Demand(NamedTuple):
-    """What an order lacks by product, and what its waiting parcels have by (warehouse, SKU)."""
+    """What an order lacks by product, and what its waiting parcels and its reservation have by (warehouse, SKU)."""
 
     lacks: Counter[str]
     allocated: Counter[tuple[str, str]]
@@ -28,7 +28,7 @@ class Demand(NamedTuple):
 
 
 class Backorders:
-    """The unallocated stock by (warehouse, SKU), the orders' demand, and each SKU's queue, oldest first."""
+    """The stock that is neither allocated nor reserved by (warehouse, SKU), the orders' demand, and each SKU's queue, oldest first."""
 
     def __init__(self):
         self.free = Counter[tuple[str, str]]()
@@ -55,9 +55,9 @@ class Backorders:
         """
         previous = self.orders
         self.free = +Counter(
-            {(name, sku): shop.stock(sku, name).unallocated() for name, sku in product(WAREHOUSES, SKUS)}
+            {(name, sku): shop.stock(sku, name).allocatable() for name, sku in product(WAREHOUSES, SKUS)}
         )
-        self.orders = {order_id: _demand(view) for order_id, view in shop.views().items()}
+        self.orders = {order_id: _demand(shop, view) for order_id, view in shop.views().items()}
         for order_id, view in sorted(shop.views().items(), key=lambda item: self._arrival(shop, item[0])):
             is_queued = order_id in self._places or view.order.plans or view.returns.link
             for sku in by_sku(view.order.placed.lines) if is_queued or not self.orders[order_id].is_stopped else ():
@@ -129,7 +129,7 @@ class Backorders:
             yield f"overtaken: {order_id} waits for {dict(order.lacks)}, but newer orders got {_describe(taken)}"
 
 
-def _demand(view):
+def _demand(shop, view):
     order = view.order
     lacks = Counter()
     for units in as_ordered(order.placed.bundles, order.to_plan()):
@@ -138,6 +138,9 @@ def _demand(view):
     for parcel in view.fulfillments.values():
         if not (parcel.stood_down or parcel.has_left()):
             allocated.update({(parcel.created.warehouse, sku): units for sku, units in by_sku(parcel.units).items()})
+    for units in order.reserved:
+        stock = shop.stock(units.sku, units.warehouse)
+        allocated[units.warehouse, units.sku] += stock.reserved_for(order.reservation.reservation)
     is_stopped = bool(order.holds) or blocks(view, "allocate")
     return Demand(lacks, allocated, order.placed.policy, is_stopped)
 

@@ -204,9 +204,12 @@ class Warehouse:
     # --- customers ---
 
     def submit(self):
+        return bool(self._submit())
+
+    def _submit(self, lines=(), **fields):
         order_id = f"o{len(self.purchases) + 1}"
         policy = self.random.choice([*ShippingPolicy, ShippingPolicy.PARTIAL, ShippingPolicy.COMPLETE])
-        lines = [self._new_line(self.random.choice(PRODUCTS)) for _ in range(self.random.randint(1, 3))]
+        lines = lines or [self._new_line(self.random.choice(PRODUCTS)) for _ in range(self.random.randint(1, 3))]
         purchase = Purchase(order_id, policy, dict(enumerate(lines, 1)))
         purchase.approved = sum(line.amount for line in lines) + SHIPPING
         document = order_document(
@@ -219,9 +222,9 @@ class Warehouse:
         self._pay(purchase, document)
         self.log.append(f"submit {order_id} {policy} {lines}: {purchase.way}, {purchase.paid_elsewhere} paid elsewhere")
         self.purchases[order_id] = purchase
-        self.shop.intake.accept([as_submission(document)])
+        [outcome] = self.shop.intake.accept([as_submission(document | fields)])
         self.work()
-        return True
+        return outcome
 
     def cancel(self):
         if not (purchase := self._open_purchase()):

@@ -35,8 +35,9 @@ TESTED = {
     "docs/how-to/invoices.md": (1, "system/docs/test_back_office.py"),
     "docs/how-to/logging.md": (1, "system/applications/sentry_events.py"),
     "docs/how-to/manage-orders.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_back_office.py"),
+    "docs/how-to/move-from-another-system.md": (4, "system/docs/test_move_from_another_system.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "system/docs/test_development_server.py"),
-    "docs/how-to/own-storefront.md": (3, "system/docs/test_own_storefront.py"),
+    "docs/how-to/own-storefront.md": (4, "system/docs/test_own_storefront.py"),
     "docs/how-to/phone-orders.md": (1, "system/docs/test_back_office.py"),
     "docs/how-to/python-client.md": (
         8,
@@ -54,7 +55,7 @@ TESTED = {
     ),
     "docs/how-to/returns.md": (4, "system/docs/test_back_office.py"),
     "docs/how-to/shipping-labels.md": (1, "system/docs/test_providers.py"),
-    "docs/how-to/stock.md": (5, "system/docs/test_back_office.py"),
+    "docs/how-to/stock.md": (6, "system/docs/test_back_office.py", "system/docs/test_own_storefront.py"),
     "docs/how-to/submit-orders.md": (
         3,
         "system/applications/test_fastapi.py",

@@ -1,9 +1,12 @@
 """Run the examples of "Connect your own storefront". `test_oscar_shop_refunds.py` tests its steps for paying refunds."""
 
+import json
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
 from orderwright import Client, CommandRefused, Refusal
-from orderwright.commands import CancelOrder, EditOrder, SettleMoneyOwed
+from orderwright.commands import CancelOrder, EditOrder, ReserveStock, SettleMoneyOwed
 from tests.kit.docs.page import Page, run
 from tests.kit.program import Program
 from tests.kit.servers.ports import reserve_port
@@ -36,11 +39,30 @@ def client(program):
 
 
 def test_a_storefront_that_has_already_refunded_keeps_the_shipping_fee(client):
-    [example] = PAGE.blocks("python")
+    _, example = PAGE.blocks("python")
     exec(example, {"client": client})
     balance = client.get_order("A-1").balance
     assert (balance.paid, balance.returned, balance.owed) == (3823, 3333, 0)
     assert client.list_attention_items("A-1") == ()
+
+
+def test_the_checkout_sells_only_what_it_has_reserved(program, client):
+    names = {"client": client}
+    exec(PAGE.blocks("python")[0], names)
+    order = json.loads((program.folder / "paid.json").read_text())
+
+    def check_out(order_id, *, is_paid=True):
+        return names["check_out"](order | {"order_id": order_id}, lambda _order: is_paid)
+
+    assert check_out("A-2", is_paid=False) == "declined"
+    assert [check_out("A-2"), check_out("A-2")] == ["confirmed", "confirmed"]
+    client.execute(ReserveStock("K-81", {"CUP-BLUE": 2}, datetime.now(UTC) + timedelta(minutes=5)))
+    assert check_out("A-3") == "sold out"
+
+    listing, release = Page("docs/how-to/stock.md").shell_blocks_under("Reserve stock")[0].splitlines()
+    assert "K-81" in run(program, listing).out
+    assert "the reservation was released (free 2 x CUP-BLUE at MAIN)" in run(program, release).err
+    assert check_out("A-3") == "confirmed"
 
 
 def test_a_surcharge_becomes_part_of_the_price_of_a_line(program, client):

@@ -37,7 +37,11 @@ def _catalog():
 
 @pytest.fixture
 def orderwright_settings():
-    return {"outbox_url": os.environ["SHOP_DATABASE_URL"], "webhook_allowed_networks": "127.0.0.0/8"}
+    return {
+        "outbox_url": os.environ["SHOP_DATABASE_URL"],
+        "webhook_allowed_networks": "127.0.0.0/8",
+        "warehouses": "MAIN",
+    }
 
 
 @pytest.fixture
@@ -58,10 +62,11 @@ def buy_two_cups():
     browser.post(f"/basket/add/{Product.objects.get().pk}/", {"quantity": 2})
     browser.post("/checkout/", {"username": "customer@example.com", "options": "anonymous"})
     browser.post("/checkout/shipping-address/", ADDRESS, follow=True)
-    browser.post("/checkout/preview/", {"action": "place_order"}, follow=True)
+    return browser.post("/checkout/preview/", {"action": "place_order"}, follow=True)
 
 
 def test_a_checkout_that_fails_after_submitting_leaves_no_order(orderwright_pipeline):
+    orderwright_pipeline.receive_stock("CUP-BLUE", 2)
     with mock.patch("shop.checkout.CheckoutView.send_order_placed_email", side_effect=OSError) as send_email:
         buy_two_cups()
     number = str(send_email.call_args.args[0].number)
@@ -69,6 +74,14 @@ def test_a_checkout_that_fails_after_submitting_leaves_no_order(orderwright_pipe
     assert not Order.objects.filter(number=number).exists()
     assert outbox.status(connection, number) is None
     assert not orderwright_pipeline.client.list_orders().items
+    assert orderwright_pipeline.client.get_reservation(number).status == "released"
+
+
+def test_a_checkout_charges_nothing_for_units_that_have_just_sold_out(orderwright_pipeline):
+    orderwright_pipeline.receive_stock("CUP-BLUE", 1)
+    with mock.patch("shop.provider.charge") as charge:
+        assert b"just sold out" in buy_two_cups().content
+    assert not charge.called
 
 
 def test_webhooks_put_the_status_and_tracking_number_on_the_order(orderwright_pipeline, webhook_url):
@@ -88,6 +101,7 @@ def test_webhooks_put_the_status_and_tracking_number_on_the_order(orderwright_pi
     order = Order.objects.get()
     fulfilled = orderwright_pipeline.client.get_order(order.number)
     assert (order.status, order.shipping_events.count(), fulfilled.balance.paid) == ("Delivered", 1, 3080)
+    assert fulfilled.is_reserved
     staff = Client()
     staff.force_login(apps.get_model("auth.User").objects.create_superuser("staff"))
     assert fulfilled.parcels[0].tracking in staff.get(f"/dashboard/orders/{order.number}/").content.decode()

@@ -19,8 +19,8 @@ from orderwright.domain.variations import named_sku
 class EventType:
     """A webhook event type.
 
-    `build` receives one of the `sources` and the `OrderView` just after it, or the current `Stock` for a stock event.
-    For speed, the view covers only the order's main stream and the event's own stream. `build` returns the payload, or
+    `build` receives one of the `sources` and the `OrderView` just after it, the current `Stock` for a stock event,
+    or None for a reservation's. For speed, the view covers only the order's main stream and the event's own stream. `build` returns the payload, or
     None to send nothing. The reference documentation is generated from its return annotation.
     """
 

@@ -10,7 +10,7 @@ from orderwright.domain.stock import Stock, StockEvent
 
 
 class StockLevel(Struct, frozen=True):
-    """`available` is `on_hand` minus `allocated` and `backordered`, but never below 0."""
+    """`available` is `on_hand` minus `allocated`, `reserved` and `backordered`, but never below 0."""
 
     warehouse: str
     sku: str
@@ -18,10 +18,11 @@ class StockLevel(Struct, frozen=True):
     allocated: int
     backordered: int
     available: int
+    reserved: int
 
 
 def _stock(envelope: Envelope[StockEvent], stock: Stock) -> StockLevel:
-    levels = (stock.on_hand, stock.allocated, stock.backordered, max(0, stock.available()))
+    levels = (stock.on_hand, stock.allocated, stock.backordered, max(0, stock.available()), stock.reserved)
     return StockLevel(envelope.warehouse or "", envelope.sku or "", *levels)
 
 

@@ -2,11 +2,20 @@
 
 from collections import Counter
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from orderwright.application.pipeline.bundles.models import BundleComponent
-from orderwright.commands import AdjustStock, CreateReturn, HoldOrder, ReceiveReturn, SettleReturn, ShipParcel
+from orderwright.commands import (
+    AdjustStock,
+    CreateReturn,
+    HoldOrder,
+    ReceiveReturn,
+    ReserveStock,
+    SettleReturn,
+    ShipParcel,
+)
 from orderwright.domain.errors import BreakerOpen, CommandRefused, Transient
 from orderwright.domain.redaction import unredacted
 from tests.kit.orders import order_document
@@ -121,6 +130,20 @@ def test_a_return_is_owed_until_the_shop_refunds_it_and_an_earlier_refund_is_not
     shop.execute(SettleReturn, order, number=2, resolution="refund", earlier_refunds="deduct")
     shop.settle()
     assert shop.problems() == []
+
+
+def test_the_published_stock_excludes_a_reservation_once(connect):
+    shop = connect(settings=STAFF | {"warehouses": [{"id": "MAIN"}]}, publish_stock=True)
+    client = shop.pipeline.client
+    client.execute(ReserveStock("K-1", {"CUP": 3}, datetime.now(UTC) + timedelta(hours=1)))
+    shop.sync()
+    assert shop.fake.available("CUP") == 17
+    client.submit(order_document("own", {"sku": "CUP", "quantity": 3, "amount": 900}, reservation="K-1"))
+    client.execute(HoldOrder("own"))
+    shop.work()
+    shop.advance(60)
+    shop.sync()
+    assert (client.get_reservation("K-1").units[0].quantity, shop.fake.available("CUP")) == (3, 17)
 
 
 def test_stock_is_published_only_when_it_is_on_and_counts_each_order_once(connect):

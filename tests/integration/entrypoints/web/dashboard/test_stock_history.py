@@ -2,6 +2,8 @@
 
 import csv
 import io
+from dataclasses import replace
+from datetime import timedelta
 from urllib.parse import urlencode
 
 import psycopg
@@ -102,3 +104,31 @@ def test_text_stays_text_in_the_page_and_in_the_export(shop, admin, text):
     escaped = text if text.startswith("<") else "'" + text.replace(";", ";'")
     assert {write_off["sku"], write_off["reason"], write_off["actor"], receipt["reference"]} == {escaped}
     assert write_off["change"] == "-1"
+
+
+def test_staff_see_and_release_a_reservation(shop, admin, runtime, monkeypatch):
+    monkeypatch.setattr(stock_history, "MAX_RESERVATIONS", 2)
+    shop.receive("cup", 9)
+    handler = replace(shop.handler, warehouses=["north"])
+
+    def reserve(reference, quantity):
+        until = shop.store.now() + timedelta(minutes=5)
+        handler.execute(c.ReserveStock(reference, {"cup": quantity}, until), actor="api:shop")
+
+    for reference in ("<b>&1", "K-2", "K-3"):
+        reserve(reference, 2)
+    page = admin.page("/stock/sku?sku=cup")
+    assert "north 9 0 6 0 3" in words(page)
+    assert "<b>&1 2 at north" in words(page)
+    first, second = [link for link in page.links if "release-reservation" in link]
+    assert "enter its reference" in page.text
+
+    action = "/stock/release-reservation"
+    assert "free 2 \N{MULTIPLICATION SIGN} cup at north" in admin.follow(admin.review(first, action)).lower()
+    assert runtime.queries.reservations.get("%3Cb%3E%261").status == "released"
+    assert "already ended" in admin.page(first, 409).text
+
+    form = admin.get(second)
+    reserve("K-2", 3)
+    assert "changed after you opened" in admin.confirm(form).text
+    assert runtime.queries.reservations.get("K-2").status == "open"

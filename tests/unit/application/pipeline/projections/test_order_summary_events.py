@@ -20,6 +20,7 @@ IGNORED = {
     *("CaptureStarted", "VoidStarted", "VoidFailed", "FraudAlertOpened", "FraudAlertClosed"),
     *("RefundStarted", "PaymentSyncRequested", "PaymentSynced"),
     "StockReserved",
+    "ReservationLinked",
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     "UnexpectedBoxReported",
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),

@@ -1,4 +1,4 @@
-"""Test that an order's reservations follow each change in the same transaction, before its `allocate` job runs."""
+"""Test that an order's claims on stock follow each change in the same transaction, before its `allocate` job runs."""
 
 from contextlib import closing
 from datetime import timedelta
