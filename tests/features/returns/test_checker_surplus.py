@@ -168,3 +168,22 @@ def test_a_report_that_names_only_a_carrier_records_it_and_can_be_repeated(stock
     assert stocked.view("o1").fulfillments[1].carrier == "van"
     assert (stocked.do(report, key="first").status, stocked.do(report).status) == ("duplicate", "no_change")
     assert findings(stocked, stocked.evidence()) == []
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_goods_that_left_before_the_risk_check_of_a_new_address_are_charged_without_it(stocked, is_cancelled):
+    stocked.submit()
+    stocked.do(c.HoldOrder("o1"))
+    stocked.do(
+        c.ChangeAddress("o1", address=c.Address(name="Test Customer", street="2 Road", city="Oslo", country="NO"))
+    )
+    if is_cancelled:
+        stocked.do(c.CancelOrder("o1", lines={2: 1}))
+    else:
+        stocked.reject_captures()
+    stocked.do(c.ShipParcel("o1", parcel=1, tracking="T1", lines={1: 3, 2: 1}, confirm=True))
+    stocked.do(c.ReleaseOrder("o1", reason="OTHER"))
+    stocked.do(c.CollectPayment("o1"))
+    view = stocked.view("o1")
+    assert (view.order.risk, view.payment.authorizations > 1) == (None, True)
+    assert stocked.violations() == []

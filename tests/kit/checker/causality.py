@@ -55,8 +55,9 @@ def _requires_risk_check(event: Event, model: OrderModel, positions: Positions) 
         return  # the checkout payment is only looked up so that it can be returned
     if model.outcome and model.unpaid_surplus():
         return  # an operator charges for cancelled goods that have left
-    has_only_surplus_left = model.unpaid_surplus() and not model.ordered - model.cancelled - model.shipped()
-    needs_no_new_assessment = model.edits and has_only_surplus_left  # the edited goods left before it could run
+    has_changed = model.edits or model.address_changed or model.text_changes
+    has_all_left = model.shipped() and not model.ordered - model.cancelled - model.shipped()
+    needs_no_new_assessment = has_changed and has_all_left  # the goods left before it could run, so it can stop nothing
     if model.risk == "reject" or (model.risk is None and not needs_no_new_assessment):
         yield f"though the risk is {model.risk}"
     yield from _requires_active_order(event, model, positions)
