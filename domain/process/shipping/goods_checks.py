@@ -57,7 +57,7 @@ from orderwright.domain.process.core.context import Changes, Context, on_process
 from orderwright.domain.process.core.events import AttentionDismissed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.printouts import discard_steps, is_on_paper
-from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
+from orderwright.domain.process.shipping.surplus import UnitsByParcel, unbilled_surplus, units_without_skus
 from orderwright.domain.stock import Corrections, StockEvent
 from orderwright.domain.streams import stock_stream
 from orderwright.domain.text import Text, join
@@ -218,7 +218,7 @@ def _explain_addition(view: OrderView, check: Check) -> _Explanation:
     claims = _claims(view, check)
     remedy = "refund" if view.is_erased else "reship or refund"
     counts = recounts(view.fulfillments[check.parcel].warehouse(), check.request.units)
-    if charged_but_lacking(view, check.parcel):
+    if any(charged_but_lacking(view, number) for number in view.same_box(check.parcel)):
         problem = Text(f"Parcel {check.parcel} has shipped without ", units, ", for which the customer is charged")
         advice = f"{remedy.capitalize()} the units as lost, and correct the stock. Then dismiss this item."
         unconditional_claims = [replace(claim, when=None) for claim in claims]
@@ -365,17 +365,18 @@ def _box_actions(view: OrderView, number: int) -> tuple[Action, ...]:
 
 def _claims(view: OrderView, check: Check) -> list[Action]:
     """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
-    units = _claimable(view, check.parcel, check.request.units)
-    if not units:
+    claimable = _claimable(view, check.parcel, check.request.units)
+    if not claimable:
         return []
+    number = min(claimable)  # a claim names one parcel, so the item offers the next one afterward
     reship = Action(
         ActionName.RESHIP_PARCEL,
         view.order_id,
-        parcel=check.parcel,
-        units=units,
+        parcel=number,
+        units=claimable[number],
         reason="lost",
         when=Condition.PARCEL_LACKED_UNITS,
-        then_dismiss=True,
+        then_dismiss=len(claimable) == 1,
     )
     return [reship, replace(reship, name=ActionName.REFUND_PARCEL)]
 
@@ -436,16 +437,18 @@ def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
 
 
 def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
-    """Return the charged units that a report of the contents omitted, until they are reshipped or refunded.
+    """Return the parcel's charged units that a report of its box omitted, until they are reshipped or refunded.
 
     A report answers all earlier checks, so a later addition is one that the report itself requested. Dismissing that
     check does not compensate the customer, so its units still count.
     """
-    parcel = view.fulfillments[number]
+    accepted = view.fulfillments[number].accepted
+    source = accepted.source if accepted else number  # the parcel that has the checks of the box
+    parcel = view.fulfillments[source]
     if not parcel.confirmed:  # no report has answered a check
         return ()
     omitted = total_units(parcel.checks[parcel.confirmed :], "addition")  # the checks since the report
-    return _claimable(view, number, omitted)
+    return _claimable(view, source, omitted).get(number, ())
 
 
 def unbilled_key(view: OrderView, number: int) -> str:
@@ -463,12 +466,22 @@ def _awaits_charge(view: OrderView, check: Check) -> bool:
     return bool(is_unpaid) and unbilled_key(view, check.parcel) not in view.process.dismissed
 
 
-def _claimable(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
-    """Return those of the added units that are charged and in no claim."""
-    claimed = units_without_skus(view.returns.claimed(number))
-    parcel = view.fulfillments[number]
-    charged = common_units(added_units(parcel), parcel.units) if parcel.handed_over else ()
-    return common_units(units, subtract_units(charged, claimed))
+def _claimable(view: OrderView, number: int, units: Sequence[Units]) -> UnitsByParcel:
+    """Return those of the added units that are charged and in no claim, by the parcel in which they are charged.
+
+    That is another parcel of the same box if the units were accepted as surplus after the box's first shipment.
+    """
+    box = [other for other in view.same_box(number) if view.fulfillments[other].handed_over]
+    claimed = {other: units_without_skus(view.returns.claimed(other)) for other in box}
+    added = subtract_units(added_units(view.fulfillments[number]), [item for other in box for item in claimed[other]])
+    remaining = common_units(units, added)
+    claimable = {}
+    for other in box:
+        unclaimed = subtract_units(view.fulfillments[other].units, claimed[other])
+        if part := common_units(remaining, unclaimed):
+            claimable[other] = part
+            remaining = subtract_units(remaining, part)
+    return claimable
 
 
 # Removed units that a stock count may have missed

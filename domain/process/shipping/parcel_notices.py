@@ -21,7 +21,8 @@ def shipping_notice(view: OrderView, number: int) -> str:
     parcel = view.fulfillments[number]
     notices: list[str] = []
     left_behind = subtract_units(added_units(parcel), parcel.shipped_units())
-    if lacking := charged_but_lacking(view, number):
+    lacking = tuple(units for part in view.same_box(number) for units in charged_but_lacking(view, part))
+    if lacking:
         notices.append(
             Text(f"parcel {number} lacked ", format_units(lacking), ", which you must reship or refund as lost")
         )

@@ -102,6 +102,21 @@ def test_an_earlier_refund_is_deducted_from_the_recommended_refund_of_units_that
     assert (first.name, first.earlier_refunds, first.when) == ("refund_parcel", "deduct", None)
 
 
+def test_an_added_unit_that_is_charged_later_than_the_rest_of_its_box_can_be_reshipped(shop):
+    shop.fill("south", cup=3, pot=1, jug=1)
+    shop.submit()
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="jug", quantity=1, amount=700)], paid_by="Cash"))
+    shop.do(c.MoveParcel("o1", parcel=1, destination="south"))
+    shop.do(c.CancelOrder("o1", lines={3: 1}))
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1"))
+    shop.do(c.CollectPayment("o1", how="elsewhere"))
+    [reship] = [action for action in actions(shop, "check-1-1") if action.name is ActionName.RESHIP_PARCEL]
+    assert (reship.parcel, by_sku(reship.units)) == (3, {"jug": 1})
+    shop.do(c.ResolveParcel("o1", parcel=3, problem="lost", lines={3: 1}, resolution="replace"))
+    assert claims(shop) == []
+    assert not any(parcel.undelivered for parcel in shop.view("o1").fulfillments.values())
+
+
 def test_a_first_report_names_the_added_units_that_must_still_ship(shop):
     shop.submit()
     shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="jug")]))

@@ -37,6 +37,10 @@ REGRESSION_SEEDS = (
     577,  # a price change finishes a custom step, and the units of an earlier edit then join a packed parcel
     2030,
 )
+PAPER_REGRESSION_SEEDS = (
+    51,  # the last goods leave while a hold delays the risk check of a new address
+    192,  # a box lacks an added unit that is charged in another parcel
+)
 SERVICE_REGRESSION_SEEDS = (
     *(48, 91, 143),
     310,  # a count is below the units in an open pick, because a box is not yet reported
@@ -250,6 +254,13 @@ def test_the_model_finds_a_seeded_bug_in_refunds(monkeypatch, bug, expected, see
 )
 def test_no_box_that_is_packed_from_paper_leaves_wrongly_without_a_warning(seed):
     model, violations = play(seed, PAPER_ACTIONS if seed < 30 else OLDER_PAPER_ACTIONS)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.night
+@pytest.mark.parametrize("seed", PAPER_REGRESSION_SEEDS)
+def test_a_history_with_paper_that_found_a_bug_passes(seed):
+    model, violations = play(seed, PAPER_ACTIONS)
     assert not violations, "\n".join([*model.log, *violations])
 
 

@@ -48,7 +48,7 @@ class Desk(Facts):
         if isinstance(command, c.ChangeAddress):  # a warehouse can also reject the clerk's earlier correction
             address = c.Address(name="Test Customer", street=f"Street {len(model.log)}", city="Oslo", country="NO")
             command = replace(command, address=address)
-        if isinstance(command, c.ResolveParcel) and not model.box_of(command.order_id, command.parcel).is_lost:
+        if isinstance(command, c.ResolveParcel) and not self._box(command.order_id, command.parcel).is_lost:
             lacking = self._lacking(command.order_id, command.parcel, command.lines)  # the clerk claims only these
             purchase.claimed += purchase.goods(lacking)
             command = replace(command, lines=dict(lacking))
@@ -62,7 +62,7 @@ class Desk(Facts):
         if isinstance(command, c.RefundOrder) and command.amount is None:  # the shipping of a total loss
             purchase.is_shipping_refunded = True
         if isinstance(command, c.ResolveParcel):
-            model.box_of(command.order_id, command.parcel).replacement = result.effect.replacement_id
+            self._box(command.order_id, command.parcel).replacement = result.effect.replacement_id
         if isinstance(command, c.CollectPayment) and command.amount == purchase.unrecorded:
             purchase.unrecorded = 0
         elif isinstance(command, c.CollectPayment) and result.effect.settled:
@@ -126,9 +126,15 @@ class Desk(Facts):
             else:  # the clerk has found the right goods, whichever lines they were picked for
                 box.units = model.parcel(box).units
 
+    def _box(self, order_id, number):
+        """Return the box of a parcel. Units that were charged later than the rest of their box have another number."""
+        accepted = self.view(order_id).fulfillments[number].accepted
+        return self.model.box_of(order_id, accepted.source if accepted else number)
+
     def _lacking(self, order_id, number, lines):
         """Return the part of these lines that is recorded as shipped in a parcel, but was not in its box or claimed."""
         view = self.view(order_id)
-        in_box = by_line(self.model.box_of(order_id, number).units)
-        shipped = by_line(view.fulfillments[number].shipped_units())
-        return Counter(dict(lines)) & (shipped - in_box - view.returns.claimed(number))
+        box = self._box(order_id, number)
+        shipped = by_line(view.fulfillments[box.number].shipped_units())
+        claimed = sum(map(view.returns.claimed, view.same_box(number)), Counter())
+        return Counter(dict(lines)) & (shipped - by_line(box.units) - claimed)
