@@ -211,22 +211,20 @@ class CountHistory:
     def _units_on_pick_list(self, count: CountStock, at: datetime, comparison: Comparison) -> int:
         """Return the units that a warehouse had been asked to pick at `at`, except the packed ones added to the count.
 
-        A count that includes the picked units can still lack a warehouse service's box, unless its departure time
-        corrects the count. No parcel is exempt if an order would lose its units, because the order may cancel them.
-        Nor is one if several units are missing, and they are exactly those of one or all of staff's parcels. Those
-        parcels have probably left without a report, which would deduct the units again.
+        A count that includes the picked units can still lack a parcel that has left, whose report would deduct the units
+        again. A warehouse service's parcel is exempt if its departure time corrects the count. Staff report no time, so
+        their parcels are exempt only if the count is at most one unit short, which is usually a real loss. No parcel is
+        exempt if an order would lose its units, because the order may cancel them.
         """
         stock = self._context.stock[count.stream()]
-        by_staff = [units for name, units in stock.allocations.items() if not self._parcel_at(name, at).pick]
-        lacks_parcel = comparison.difference < -1 and -comparison.difference in {*by_staff, sum(by_staff)}
-        is_trusted = count.packed_included and comparison.on_hand() >= stock.allocated and not lacks_parcel
+        is_trusted = count.packed_included and comparison.on_hand() >= stock.allocated
         reports_times = self._context.policy.setup_of(count.warehouse).reports_times
         has_times = reports_times and all(event.at for event in self._later_shipments(count))
         sku = encode_id(count.sku)
         units = 0
         for name in self._parcel_ids(count):
             parcel = self._parcel_at(name, at)
-            if is_trusted and (has_times or not parcel.pick):
+            if is_trusted and (has_times if parcel.pick else comparison.difference >= -1):
                 continue
             is_held_box = not parcel.stood_down and (parcel.packed or is_on_paper(parcel))
             if (parcel.picking or is_held_box) and not parcel.has_left():

@@ -171,6 +171,13 @@ def test_a_receipt_that_a_count_has_covered_explains_no_later_loss(store):
     assert store.stock().on_hand == 7
 
 
-def test_a_loss_of_exactly_a_parcel_may_be_its_unreported_shipment(store):
-    assert "3 units on the pick list" in refusal(store, 7, packed_included=True)
-    assert count(store, 8, packed_included=True).applied
+@pytest.mark.parametrize("quantity", [6, 7, 8])
+def test_a_loss_of_several_units_may_include_an_unreported_shipment(store, quantity):
+    assert "3 units on the pick list" in refusal(store, quantity, packed_included=True)
+
+
+def test_three_counts_that_include_the_picked_units_and_are_off_by_one_are_not_questioned(store):
+    for quantity in (9, 8, 9):
+        assert count(store, quantity, packed_included=True).applied
+    store.ship()
+    assert (store.stock().on_hand, store.stock_checks()) == (6, [])

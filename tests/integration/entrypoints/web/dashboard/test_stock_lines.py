@@ -156,22 +156,22 @@ def test_a_transfer_moves_all_its_lines_or_none(shop, staff):
 
 def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploaded_again(shop, staff):
     place_order(shop)
-    file = b"sku,counted\ncup,48\npot,11\n"
+    file = b"sku,counted\ncup,49\npot,11\n"
     preview = review(staff, "count", file, packed_included="yes")
-    assert ("48 50 → 48" in text(preview), "This may be a mistake" in text(preview)) == (True, False)
+    assert ("49 50 → 49" in text(preview), "This may be a mistake" in text(preview)) == (True, False)
     ship_order(shop)
-    corrected = staff.confirm(staff.confirm(preview, edit="1"), lines="cup 48\npot 11")
-    assert "cup The stock on hand changes from 47 to 45 (since the count: -3 shipped)" in text(corrected)
+    corrected = staff.confirm(staff.confirm(preview, edit="1"), lines="cup 49\npot 11")
+    assert "cup The stock on hand changes from 47 to 46 (since the count: -3 shipped)" in text(corrected)
     assert "Stock counted" in staff.follow(staff.confirm(preview))
     assert "were not booked again" in staff.follow(staff.confirm(preview))
     again = text(review(staff, "count", file, packed_included="yes"))
     assert "This may be a mistake" in again
     assert again.count("an equal request") == 2
-    assert on_hand(shop) == (45, 10)
+    assert on_hand(shop) == (46, 10)
 
     now = datetime.now(UTC).isoformat()
     staff.follow(staff.confirm(review(staff, "count", file, packed_included="yes", at=now)))
-    assert on_hand(shop) == (48, 11)
+    assert on_hand(shop) == (49, 11)
 
 
 @pytest.mark.parametrize(
