@@ -146,7 +146,9 @@ class CountHistory:
             since = max(earliest, stock.corrections.counted_at or earliest)  # the last count has seen what came before
             rows = self._events(count, since)
             moved = [row.event for row in rows if since < happened_at(row.event, row.recorded_at) <= at]
-            shipped = sum(event.quantity for event in moved if isinstance(event, stocks.StockShipped))
+            shipped = sum(
+                event.quantity for event in moved if isinstance(event, stocks.StockShipped | stocks.StockSold)
+            )
             receipts = [event.quantity for event in moved if isinstance(event, stocks.StockReceived)]
         plan = StockPlan(
             changes=[(stream, change) for change in changes],

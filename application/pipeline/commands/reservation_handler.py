@@ -10,7 +10,14 @@ from typing import NamedTuple
 from uuid import uuid4
 
 from orderwright.application.pipeline.commands.event_writer import append, wake_ups_for
-from orderwright.application.pipeline.commands.result import CommandResult, Effect, Status, StockChange, require_effect
+from orderwright.application.pipeline.commands.result import (
+    CommandResult,
+    Effect,
+    KeyConflict,
+    Status,
+    StockChange,
+    require_effect,
+)
 from orderwright.application.pipeline.commands.stock_handler import stock_changes
 from orderwright.application.pipeline.engine.batch_processor import TransactionalStore
 from orderwright.application.pipeline.engine.stock_cache import StockCache, StockCachePool
@@ -19,7 +26,7 @@ from orderwright.application.pipeline.ports.store import NO_STREAM, AppendReques
 from orderwright.application.support.concurrency.call_batching import CallBatcher
 from orderwright.application.support.diagnostics.logger import get_logger
 from orderwright.domain.errors import CommandRefused, Poison, VersionConflict
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.context import Context, StockBook, at_all_warehouses
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -37,6 +44,12 @@ EXPIRIES_PER_COMMIT = 100
 class _Call(NamedTuple):
     change: ReservationChange
     expect: Effect | None = None
+    key: str = ""
+
+    def command_id(self) -> str:
+        """Scope the key to the operation and the reservation. Without a key the ID is random."""
+        operation = type(self.change).__name__.lower()
+        return f"reservation:{self.change.reservation}:{operation}:{encode_id(self.key) or uuid4()}"
 
 
 class _Decision(NamedTuple):
@@ -53,22 +66,27 @@ class ReservationHandler:
         self._warehouses = warehouses
         self._caches = StockCachePool(store.stock, store.now)
         self._commit_with_others = CallBatcher(self._commit)
+        self._damaged: set[str] = set()  # due references that must not delay the others
 
     def execute(
-        self, change: ReservationChange, expect: Effect | None, *, dry_run: bool
+        self, change: ReservationChange, expect: Effect | None, *, key: str = "", dry_run: bool
     ) -> tuple[CommandResult, Sequence[AppendRequest]]:
         """Return the result and the requests that were appended. Raises `CommandRefused` and `VersionConflict`."""
-        call = _Call(change, expect)
+        call = _Call(change, expect, key and validate_id(key))
         outcome, request = self._preview(call) if dry_run else self._commit_with_others(call)
         if isinstance(outcome, CommandRefused):
             raise outcome
         return outcome, [request] if request and not dry_run else []
 
     def expire(self, send_wakeups: SendWakeUps) -> int:
-        """End some of the reservations whose time has passed. Return how many are no longer due."""
-        due = self._store.stock.reservations.open(EXPIRIES_PER_COMMIT, only_due=True)
+        """End some of the reservations whose time has passed. Return 0 if another call would end no more."""
+        found = self._store.stock.reservations.open(EXPIRIES_PER_COMMIT + len(self._damaged), only_due=True)
+        due = [reference for reference in found if reference not in self._damaged][:EXPIRIES_PER_COMMIT]
+        if not due:
+            self._damaged.clear()  # they may be repaired by the next call
+            return 0
         with suppress(Poison, VersionConflict):  # the loop below skips the cause
-            return self._expire(due, send_wakeups) if due else 0
+            return self._expire(due, send_wakeups)
         count = 0
         for reference in due:
             try:
@@ -77,6 +95,8 @@ class ReservationHandler:
                 count += 1
             except Poison as error:
                 log.error("a reservation cannot expire", reason=str(error), throttle=True)  # noqa: TRY400
+                self._damaged.add(reference)
+                count += 1
         return count
 
     def _expire(self, references: Sequence[str], send_wakeups: SendWakeUps) -> int:
@@ -90,15 +110,16 @@ class ReservationHandler:
     def _preview(self, call: _Call) -> _Decision:
         cache = StockCache(self._store.stock, self._store.now, save_snapshots=False)
         latest, goods, streams = self._read([call], cache)
-        return self._decide_all([call], goods, latest, cache.book(streams))[0]
+        return self._decide_all([call], goods, latest, self._recorded([call]), cache.book(streams))[0]
 
     def _commit(self, calls: Sequence[_Call]) -> list[_Decision]:
         with self._caches.borrow() as cache:
             latest, goods, streams = self._read(calls, cache)
+            recorded = self._recorded(calls)  # after `latest`, so that a concurrent use of a key is a version conflict
             own_streams = {reservation_stream(call.change.reservation) for call in calls}
             with self._store.transaction() as transaction:
                 book = cache.locked_book(transaction, streams, own_streams)
-                decisions = self._decide_all(calls, goods, latest, book)
+                decisions = self._decide_all(calls, goods, latest, recorded, book)
                 if any(isinstance(outcome, CommandRefused) for outcome, _ in decisions):
                     _require_current(transaction, latest.values())  # an append checks that itself
                 if requests := [request for _, request in decisions if request]:
@@ -129,8 +150,18 @@ class ReservationHandler:
             cache.read([stream for stream in streams if stream not in cache])
         return latest, goods, streams
 
+    def _recorded(self, calls: Sequence[_Call]) -> dict[str, object]:
+        """Return the events that the calls' keys have already recorded, by command ID."""
+        keyed = [(reservation_stream(call.change.reservation), call.command_id()) for call in calls if call.key]
+        return dict(self._store.stock.booked(keyed)) if keyed else {}
+
     def _decide_all(
-        self, calls: Sequence[_Call], goods: Sequence[Goods], latest: Mapping[str, RecordedEvent], book: StockBook
+        self,
+        calls: Sequence[_Call],
+        goods: Sequence[Goods],
+        latest: Mapping[str, RecordedEvent],
+        recorded: dict[str, object],
+        book: StockBook,
     ) -> list[_Decision]:
         warehouses = tuple(Warehouse(id=name) for name in self._warehouses)
         last = {reference: (row.event, row.version) for reference, row in latest.items()}
@@ -141,15 +172,28 @@ class ReservationHandler:
             context = Context(now=self._store.now(), policy=self._policy, warehouses=warehouses, stock=book)
             mark = book.savepoint()
             try:
-                decision = _decide(call, own_goods, event, version, context)
+                earlier = recorded.get(call.command_id()) if call.key else None
+                decision = _repeated(call, earlier) if earlier else _decide(call, own_goods, event, version, context)
             except CommandRefused as refusal:
                 book.roll_back(mark)
                 decision = _Decision(refusal)
             if decision.request:
                 _, new_event = decision.request.events[0]
                 last[reference] = (new_event, version + 1)
+                recorded[decision.request.meta.command_id] = new_event
             decisions.append(decision)
         return decisions
+
+
+def _repeated(call: _Call, earlier: object) -> _Decision:
+    change = call.change
+    if isinstance(change, Reserve) and isinstance(earlier, ReservationPlaced):
+        is_elsewhere = change.warehouse and any(units.warehouse != change.warehouse for units in earlier.units)
+        if is_elsewhere or (earlier.lines, earlier.until) != (change.lines, change.until):
+            raise KeyConflict(
+                f"{call.key!r} was already used for other lines or another end; use a new key", field="key"
+            )
+    return _Decision(CommandResult(status=Status.DUPLICATE))
 
 
 def _decide(call: _Call, goods: Goods, last: ReservationEvent | None, version: int, context: Context) -> _Decision:
@@ -171,7 +215,7 @@ def _decide(call: _Call, goods: Goods, last: ReservationEvent | None, version: i
     expected = {stream: book.version(stream) for stream, _ in events[1:]}
     for stream, _ in events[1:]:  # the book already has these events
         expected[stream] -= 1
-    identity = f"reservation:{change.reservation}:{uuid4()}"
+    identity = call.command_id()
     audit = names[0] if isinstance(change, Release | Consume) else ""
     request = AppendRequest(
         lock=own_stream,
