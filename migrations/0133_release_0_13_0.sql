@@ -105,6 +105,15 @@ ALTER TABLE stock_levels_v1
     ADD COLUMN reserved bigint NOT NULL DEFAULT 0,
     ADD COLUMN sold bigint NOT NULL DEFAULT 0;
 
+-- The order list filters by these. An order without them is in none of the indexes.
+ALTER TABLE order_summary_v1
+    ADD COLUMN decline_code text,
+    ADD COLUMN channel text,
+    ADD COLUMN tags text[] NOT NULL DEFAULT '{}';
+CREATE INDEX ON order_summary_v1 (decline_code, placed_position) WHERE decline_code IS NOT NULL;
+CREATE INDEX ON order_summary_v1 (channel, placed_position) WHERE channel IS NOT NULL;
+CREATE INDEX ON order_summary_v1 USING gin (tags) WHERE tags <> '{}';
+
 -- Start of the functions that `make migration` copies from migrations/functions. It overwrites this block.
 SET LOCAL check_function_bodies = off; -- they may call each other
 

@@ -22,6 +22,9 @@ if TYPE_CHECKING:
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 Note = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
+DeclineCode = Annotated[str | None, typer.Option(help="filter by the code of a decline, such as insufficient_funds")]
+Channel = Annotated[str | None, typer.Option(help="filter by sales channel")]
+Tag = Annotated[str | None, typer.Option(help="filter by tag")]
 
 AsOfOption = Annotated[
     str | None,

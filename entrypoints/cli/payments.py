@@ -1,19 +1,33 @@
-"""`orderwright payments`: commands that manage refunds and correct recorded payments."""
+"""`orderwright payments`: commands that retry declined payments, manage refunds and correct recorded payments."""
 
-from typing import Annotated
+import sys
+from typing import Annotated, NamedTuple
 
 import typer
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.events import HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.returns.events import EarlierRefunds
-from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
+from orderwright.entrypoints.cli.arguments import (
+    Channel,
+    DeclineCode,
+    Note,
+    OrderId,
+    Tag,
+    checked_id,
+    parse_id,
+    parse_lines,
+    parse_note,
+)
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.refund_and_exchange_options import Earlier, OutsideGateway
-from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, parse_amount, report
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, parse_amount, report
 
-app = group("payments", "Refund customers, correct recorded payments and sync with the gateway.")
+app = group(
+    "payments", "Refund customers, retry declined payments, correct recorded payments and sync with the gateway."
+)
 
 
 @command(app, "refund", options=WRITE_OPTIONS, example="payments refund WEB-1001 --amount 20.00 --key ticket-17")
@@ -157,6 +171,51 @@ def keep_excess(
         request = KeepExcess(order_id, amount=parse_amount(amount, currency), note=parse_note(note))
         result = apply(cli, runtime, request)
     return report(cli, request, result)
+
+
+class _Declined(NamedTuple):
+    location: str  # the order ID
+
+
+@command(app, "retry", options=WRITE_OPTIONS, example="payments retry --decline-code processing_error --dry-run")
+def retry(
+    cli: Cli,
+    order_id: Annotated[str | None, typer.Argument(metavar="ORDER", help="order ID; omit it to use filters")] = None,
+    *,
+    decline_code: DeclineCode = None,
+    channel: Channel = None,
+    tag: Tag = None,
+    note: Note = "",
+) -> int:
+    """Try a softly declined payment again now, for one order or for all held orders that match the filters."""
+    from orderwright.application.back_office.payments.retry_commands import RetryPayment
+    from orderwright.application.pipeline.projections.query_interface import OrderFilter
+
+    if (order_id is None) != bool(decline_code or channel or tag):
+        raise Usage("specify either an order, or any of --decline-code, --channel and --tag")
+    note = parse_note(note)
+    if order_id is not None:
+        return execute(cli, RetryPayment(checked_id(order_id), note=note))
+    criteria = OrderFilter(hold=HoldReason.AWAITING_PAYMENT, decline_code=decline_code, channel=channel, tag=tag)
+    with cli.runtime() as runtime:
+        held = (order.summary for order in runtime.queries.orders.find(criteria, limit=sys.maxsize))
+        rows = [_Declined(order.order_id) for order in held if order.decline_code]
+        return execute_rows(
+            cli,
+            rows[::-1],
+            lambda row: apply(cli, runtime, RetryPayment(row.location, note=note)),
+            operation=RetryPayment.operation,
+            summary="payments retried",
+            rejected="refused",
+        )
+
+
+@command(app, "stop-retries", options=WRITE_OPTIONS)
+def stop_retries(cli: Cli, *, order_id: OrderId, note: Note = "") -> int:
+    """Make no more of an order's scheduled retries. The customer can still pay until the day of the last one."""
+    from orderwright.application.back_office.payments.retry_commands import StopPaymentRetries
+
+    return execute(cli, StopPaymentRetries(checked_id(order_id), note=parse_note(note)))
 
 
 @command(app, "sync", options=WRITE_OPTIONS)

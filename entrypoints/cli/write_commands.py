@@ -61,6 +61,8 @@ SENTENCES = {
     "move": "{parcel} {was} created at the other warehouse to replace the old parcel",
     "parcel-details": "the shipping information of {parcel} {was} saved",
     "parcel-resolve": "the claim for {parcel} {was} settled",
+    "retry-payment": "another attempt {was} requested",
+    "stop-retries": "the retry schedule {was} stopped",
     "payment-token": "the payment method {was} changed",
     "ready": "{parcel} {was} marked as ready for pickup",
     "receive": "the delivery {was} recorded",

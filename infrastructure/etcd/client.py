@@ -59,7 +59,7 @@ class Etcd:
         try:
             self._call("/v3/lease/revoke", {"ID": str(lease)})
         except Refused as error:
-            if error.code != NOT_FOUND:
+            if error.status != NOT_FOUND:
                 raise
 
     def ttl_s(self, lease: int) -> int:

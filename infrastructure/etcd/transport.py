@@ -46,10 +46,10 @@ STATUS_PATH = "/v3/maintenance/status"
 
 
 class Refused(StoreUnavailable):
-    """etcd rejected the request with the gRPC status `code`. `alarm` names the alarm that caused it, if any."""
+    """etcd rejected the request with the gRPC `status`. `alarm` names the alarm that caused it, if any."""
 
-    def __init__(self, code: int, reason: str) -> None:
-        self.code = code
+    def __init__(self, status: int, reason: str) -> None:
+        self.status = status
         self.alarm = next((alarm for fragment, alarm in ALARM_ERRORS.items() if fragment in reason), None)
         super().__init__(f"etcd rejected the request: {reason}")
 

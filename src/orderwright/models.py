@@ -6,6 +6,7 @@ from orderwright.application.back_office.api.models import AttentionItem as Atte
 from orderwright.application.back_office.api.models import ComponentLine as ComponentLine
 from orderwright.application.back_office.api.models import DeadLetter as DeadLetter
 from orderwright.application.back_office.api.models import DeadLetterGroup as DeadLetterGroup
+from orderwright.application.back_office.api.models import Decline as Decline
 from orderwright.application.back_office.api.models import Document as Document
 from orderwright.application.back_office.api.models import Hold as Hold
 from orderwright.application.back_office.api.models import IncomingStock as IncomingStock

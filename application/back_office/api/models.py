@@ -178,6 +178,14 @@ class AttentionItem(PublicModel):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Decline(PublicModel):
+    """One declined attempt to collect an order's payment."""
+
+    code: str
+    at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Order(PublicModel):
     """The state of an order. Amounts are in minor units of `currency`."""
 
@@ -236,6 +244,14 @@ class Order(PublicModel):
     """The release time of a preorder, as submitted."""
     decline_code: str | None = None
     """Why the payment was declined, such as `insufficient_funds`, if the order is held or was cancelled for that."""
+    capture: OpenEnum[Literal["on-shipment", "immediate"]] = "on-shipment"
+    """When the order is charged, as submitted in `payment.capture`."""
+    retry_days: tuple[int, ...] = ()
+    """The schedule for a soft decline, as submitted in `payment.retry_days`."""
+    declines: tuple[Decline, ...] = ()
+    """The declined attempts of the order's payment, oldest first."""
+    next_retry_at: datetime | None = None
+    """When a worker tries the declined payment again."""
     reservation: str | None = None
     """The reference of the stock reservation that the submission named."""
     is_reserved: bool | None = None

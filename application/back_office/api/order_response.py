@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from orderwright.application.back_office.api.models import (
     ComponentLine,
+    Decline,
     Hold,
     Order,
     OrderBalance,
@@ -34,6 +35,7 @@ from orderwright.domain.process.accounts.balance import balance, reported_amount
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.processing_settings import ReturnWindow
 from orderwright.domain.process.edits.rules import revision
+from orderwright.domain.process.payments import retries
 from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.printouts import reason_to_pull
@@ -123,6 +125,10 @@ def build_order(
         return_deadline=min(returnable.deadlines.values(), default=None),
         balance=OrderBalance(**reported_amounts(money)),
         decline_code=_decline_code(view, summary.cancel_reason),
+        capture="immediate" if placed.captures_immediately else "on-shipment",
+        retry_days=placed.retry_days,
+        declines=tuple(Decline(code=code, at=at) for code, at in view.payment.declines()),
+        next_retry_at=retries.next_retry(view, retries.decline_hold(view)),
         reservation=decode_id(linked.reservation) if linked else None,
         is_reserved=linked.is_complete if linked else None,
     )

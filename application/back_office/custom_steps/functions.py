@@ -7,10 +7,10 @@ from orderwright.application.back_office.custom_steps.definition import CustomSt
 from orderwright.application.back_office.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.support.user_calls.calls import call_user_code
 from orderwright.application.support.user_calls.failures import type_and_location
-from orderwright.domain.errors import ConditionFailed, Transient
+from orderwright.domain.errors import ConditionFailed, Poison, Transient
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import StepSubject
-from orderwright.domain.outside_text import quote
+from orderwright.domain.outside_text import is_code, quote
 from orderwright.domain.personal import Person
 
 
@@ -44,4 +44,5 @@ def call_function(
 
 
 def _describe(error: Exception) -> str:
-    return f"{type_and_location(error)}: {quote(str(error))}"
+    code = str(error.code) if isinstance(error, Transient | Poison) else ""
+    return ": ".join(filter(None, [type_and_location(error), code if is_code(code) else "", quote(str(error))]))

@@ -250,7 +250,7 @@ class _OrderRunner:
             return Status.ENQUEUED
         if request.undo:
             self._changes.apply(result)
-        return self._fail(job, StepMissing(request.name, undo=request.undo))
+        return self._fail(job, StepMissing(request.name, request.function))
 
     def _still_required(self, job: Job, desired: DesiredJob, *, was_always_required: bool) -> JobOutcome:
         """Return the final outcome of a claimed job that the order requires after all steps have run."""

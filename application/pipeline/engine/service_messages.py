@@ -100,9 +100,11 @@ def _code(text: str, texts: list[str]) -> str:
 
 
 def _clean_error(error: Exception, texts: list[str]) -> Exception:
-    """Return an error that the worker classifies like `error`. Of an error from other code, no text is kept."""
+    """Return an error that the worker classifies like `error`. Of an error from other code, only its code is kept."""
     own, quoted = split_quote(str(error)) if _is_own(error) else (PLACEHOLDER, str(error))
-    if not quoted:
+    if not _is_own(error) and isinstance(error, errors.Transient | errors.Poison) and error.code:
+        own = f"{_code(str(error.code), texts)}: {own}"
+    elif not quoted:
         return error
     texts.append(quoted)
     if isinstance(error, errors.OrderwrightError):

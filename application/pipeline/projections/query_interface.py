@@ -38,6 +38,9 @@ class OrderFilter:
     backordered: bool = False
     revenue_in: str | None = None
     awaits_payment: bool = False
+    decline_code: str | None = None
+    channel: str | None = None
+    tag: str | None = None
 
 
 class Problem(NamedTuple):

@@ -8,7 +8,7 @@ therefore dispatches nothing until staff have reported each lost parcel, unless 
 
 from datetime import datetime
 
-from orderwright.domain.payment import surcharge
+from orderwright.domain.payment import surcharge, upfront
 from orderwright.domain.process.accounts import capture_amounts
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id, parcel_of_key
@@ -38,10 +38,14 @@ def have_all_goods_left(view: OrderView) -> bool:
     """Return whether the lost captures paid for all remaining goods. They do not show whether a free unit left."""
     # A lost capture that matched no parcel is recorded as an external capture. Such "credit" lowers the value
     # that is outstanding for the remaining goods.
-    is_only_for_edits = all(map(surcharge.is_capture_id, view.payment.external_captures))
+    is_only_for_edits = all(map(_precedes_shipment, view.payment.external_captures))
     has_lost_capture = capture_amounts.unused_credit(view) > 0 and not is_only_for_edits
     has_free_line = view.order.placed is not None and any(line.amount == 0 for line in view.order.placed.lines)
     return has_lost_capture and not has_free_line and capture_amounts.outstanding_value(view).amount == 0
+
+
+def _precedes_shipment(capture: str) -> bool:
+    return surcharge.is_capture_id(capture) or upfront.is_upfront(capture)
 
 
 def _is_reported_as(view: OrderView, lost: int, other: int) -> bool:
@@ -70,6 +74,6 @@ def _is_in_backup(view: OrderView, number: int, checked_at: datetime) -> bool:
 def _unexplained_captures(view: OrderView) -> int:
     """Return the captured money that no recorded shipment explains. The payment of an edit is no sign of a shipment."""
     captures = view.payment.external_captures
-    for_edits = sum(amount.amount for key, amount in captures.items() if surcharge.is_capture_id(key))
+    for_edits = sum(amount.amount for key, amount in captures.items() if _precedes_shipment(key))
     shipped_unpaid = capture_amounts.value_handed_over(view).amount - capture_amounts.value_paid(view).amount
     return capture_amounts.unused_credit(view) - for_edits - shipped_unpaid

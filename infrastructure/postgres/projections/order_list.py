@@ -43,11 +43,15 @@ _CONDITIONS: Mapping[str, SQL] = {
     "order_ids": SQL("s.order_id = ANY (%(order_ids)s::text[])"),
     "backordered": SQL("s.units_backordered > 0 AND s.outcome IS NULL"),
     "awaits_payment": SQL("s.awaited > 0"),
+    "decline_code": SQL("s.decline_code = %(decline_code)s"),
+    "channel": SQL("s.channel = %(channel)s"),
+    "tag": SQL("s.tags <> '{}' AND s.tags @> ARRAY[%(tag)s::text]"),
     "revenue_in": SQL("s.currency = %(revenue_in)s AND s.fulfillment <> 'cancelled'"),
     "sku": SQL(  # a lookup per order avoids a join with all orders for the SKU
         "(SELECT true FROM order_articles_v1 a WHERE a.sku = %(sku)s AND a.placed_position = s.placed_position)"
     ),
 }
+_OWN_INDEXES = {"hold", "awaits_payment", "decline_code", "channel", "tag"}
 _STATUSES: Mapping[str, Sequence[str]] = {"payment": PAYMENTS, "fulfillment": FULFILLMENTS, "stage": STAGES}
 _BACKORDERED_STATUSES = {**_STATUSES, "fulfillment": ("backordered", "partial"), "stage": OPEN_STAGES}
 
@@ -119,7 +123,7 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
         narrow = _all_of({"prefix", "oldest", "before"} if "oldest" in filters else {"prefix"})
         yield (_subquery("latest", filters, narrow=narrow),)
         yield (_subquery("few", filters.keys() - {"prefix"}, narrow=narrow),)
-    elif filters.keys() & {*_STATUSES, "backordered"} and not filters.keys() & {"hold", "awaits_payment"}:
+    elif filters.keys() & {*_STATUSES, "backordered"} and not filters.keys() & _OWN_INDEXES:
         yield (_by_status(filters),)
     else:
         yield (_subquery("newest", filters),)

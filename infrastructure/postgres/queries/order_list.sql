@@ -9,7 +9,7 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
         s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
-    s.paid, s.returned, s.payment_phase, s.is_payment_routine, s.awaited,
+    s.paid, s.returned, s.payment_phase, s.is_payment_routine, s.awaited, s.decline_code, s.channel, s.tags,
     ARRAY(SELECT ARRAY[i.kind, i.tag, '', coalesce(jsonb_path_query_array(i.actions, '$[*].hold') ->> 0, ''),
             i.parts ->> 'tag', '0', '0']
         FROM ({order_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)

@@ -6,9 +6,17 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
         s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
-    s.paid, s.returned, s.payment_phase, s.is_payment_routine, s.awaited
+    s.paid, s.returned, s.payment_phase, s.is_payment_routine, s.awaited, s.decline_code, s.channel, s.tags
 FROM order_summary_v1 s
 WHERE s.order_id = ANY (%(orders)b::text[])
+
+-- OFFSET forces one index lookup for each stream.
+-- name: streams
+SELECT e.stream, e.position, e.type, e.schema, e.data::text
+FROM unnest(%(streams)b::text[]) AS s(stream)
+CROSS JOIN LATERAL (SELECT * FROM events WHERE stream = s.stream OFFSET 0) AS e
+WHERE e.position <= %(up_to)s
+ORDER BY e.stream, e.version
 
 -- name: add_counts
 INSERT INTO pipeline_counts_v1 AS counts (stage, orders)

@@ -28,6 +28,7 @@ _ORDER = """
     planned      LinesCancelled         open
     cancelling   RiskAssessed           cancelling
     open         PaymentTokenChanged    open
+    open         PaymentRetriesStopped  open
     open         PaidElsewhere          open
     open         ShopPaymentReversed    open
     closed       ShopPaymentReversed    closed
@@ -42,6 +43,7 @@ _ORDER = """
     cancelling   HoldPlaced             cancelling
     cancelling   HoldReleased           cancelling
     cancelling   PaymentTokenChanged    cancelling
+    cancelling   PaymentRetriesStopped  cancelling
     cancelling   ShippingAddressChanged cancelling
     cancelling   AssignmentReduced      cancelling
     cancelling   LinesCancelled         open

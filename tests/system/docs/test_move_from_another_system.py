@@ -54,7 +54,7 @@ def test_both_systems_sell_one_stock_and_an_open_authorization_is_captured(progr
         client.wait_for("OLD-1", lambda order: order.parcels and order.parcels[0].status == "picking")
         client.execute(ShipParcel("OLD-1", tracking="T-1"))
         client.wait_for("OLD-1", lambda order: order.captured)
-        assert stripe.get(f"/v1/payment_intents/{authorized}")["amount_received"] == 2000
+        assert stripe.get(f"payment_intents/{authorized}")["amount_received"] == 2000
 
         old["reserve"](8, {"CUP-BLUE": 5})
         with pytest.raises(CommandRefused, match="lacks 1"):

@@ -62,6 +62,9 @@ def test_the_checkout_sells_only_what_it_has_reserved(program, client):
     listing, release = Page("docs/how-to/stock.md").shell_blocks_under("Reserve stock")[0].splitlines()
     assert "K-81" in run(program, listing).out
     assert "the reservation was released (free 2 x CUP-BLUE at MAIN)" in run(program, release).err
+    assert names["check_out"](order | {"order_id": "A-4", "not_before": "2099-01-01"}, bool) == "confirmed"
+    client.execute(CancelOrder("A-4"))
+    client.wait_for("A-4", lambda order: order.outcome)
     assert check_out("A-3") == "confirmed"
 
 

@@ -1,6 +1,7 @@
 """A flash sale on real processes: checkouts and a second selling system compete, while a worker and the relay are killed."""
 
 import signal
+import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
@@ -16,7 +17,7 @@ from tests.kit.orders import order_document
 from tests.kit.program import Program
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
-from tests.system.examples.oscar_shop_driver import SETTINGS, await_server
+from tests.system.examples.oscar_shop_driver import SETTINGS
 
 pytestmark = pytest.mark.process
 
@@ -45,6 +46,11 @@ def reserve(client, reference, sku, duration=timedelta(minutes=10)):
         return True
 
 
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
 def is_allocated(order):
     return order.parcels and not order.lines[0].backordered
 
@@ -59,7 +65,7 @@ def test_exactly_the_stock_is_sold_and_abandoned_carts_fill_a_backorder(tmp_path
         worker, _, relay, _ = (
             stack.enter_context(program.running(role)) for role in ("worker", "worker", "relay", "projector")
         )
-        await_server(port)
+        await_that(lambda: is_listening(port), within_s=60)
         shop = stack.enter_context(Client.connect(f"http://127.0.0.1:{port}", token=token, timeout=60))
         other = stack.enter_context(Client.connect(database))
         shop.execute(ReceiveStock("MAIN", "PHONE", UNITS, delivery="truck-1"))

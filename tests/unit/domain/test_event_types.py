@@ -16,7 +16,7 @@ from orderwright.domain.process import OrderStreamEvent
 
 
 def concrete_subclasses(base):
-    found = {base} if base.__struct_fields__ else set()
+    found = {base} if base.__struct_fields__ and not base.__name__.startswith("_") else set()
     return found.union(*map(concrete_subclasses, base.__subclasses__()))
 
 

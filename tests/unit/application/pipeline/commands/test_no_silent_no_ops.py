@@ -82,6 +82,11 @@ def paid_by_gift_card(shop):
     picking(shop, settled=(SettledElsewhere(by="gift card", amount=4499),), payment_token="")
 
 
+def declined(shop):
+    shop.world.services.behave(soft_decline_share=1)
+    shop.submit(retry_days=(1, 3))
+
+
 def syncing(shop):
     picking(shop)
     shop.handler = replace(shop.handler, policy=structs.replace(shop.policy, sync_payments=True))
@@ -225,6 +230,8 @@ ROWS = [
     Row(then(with_steps, c.CompleteStep("o1", name="erp")), RepeatStep("o1", name="erp", note="a bug"), OTHER_RUNS),
     Row(picking, AddStep("o1", step=EXPORT, note="a new law"), {"step": replace(EXPORT, name="customs")}),
     Row(syncing, SyncPayment("o1")),
+    Row(declined, c.RetryPayment("o1")),
+    Row(declined, c.StopPaymentRetries("o1")),
     Row(
         delivered,
         REFUND,

@@ -125,6 +125,8 @@ MOVES_NOTHING = {
     *(c.ChangeAddress, c.ChangeContact, c.ChangeTexts, c.CompleteStep, c.RetryStep, c.SkipStep),
     *(c.PackParcel, c.UnpackParcel, c.SetParcelDetails, c.MarkReadyForPickup, c.ExpectStock),
     *(c.ApproveReturn, c.RejectReturn, c.CancelReturn, c.RequestReturnLabel),
+    *(c.RetryPayment, c.StopPaymentRetries),
+    *(c.ReserveStock, c.ReleaseReservation, c.ConsumeReservation),  # their reference identifies a repetition
 }
 
 

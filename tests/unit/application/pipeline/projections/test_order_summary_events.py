@@ -21,6 +21,7 @@ IGNORED = {
     *("RefundStarted", "PaymentSyncRequested", "PaymentSynced"),
     "StockReserved",
     "ReservationLinked",
+    "PaymentRetriesStopped",
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     "UnexpectedBoxReported",
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
