@@ -114,7 +114,8 @@ def main() -> None:
     parser.add_argument("--requests", type=int, default=2_000, help="timed reservations in each case")
     options = parser.parse_args()
     os.environ.update(MASTER_KEY_ENV, ORDERWRIGHT_WAREHOUSES="MAIN")  # for the client
-    print(describe())
+    with fresh_database() as dsn:
+        print(*describe(dsn), sep="\n")
     print("| Case | Callers | Reservations per second | Baseline | Ratio |\n|---|--:|--:|--:|--:|")
     for case in CASES:
         ours, baseline = measure(case, options.requests)

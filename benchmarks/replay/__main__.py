@@ -5,6 +5,7 @@ The parts are:
 - custom: a projection with one row per order, with and without `batch.get`, and a bare read of the same events.
 - loop: that projection, and a hand-written bulk loop over the `eventsourcing` library.
 - runner: that projection, and the library's own runner.
+- money: the manual's `DailyRevenue`, which handles `MoneyMoved`, and the same sums from stored events.
 - built-in: the four built-in read models.
 - movements: the rows that `report movements` receives, and the rows and index entries that PostgreSQL scans for it.
 - growth: the built-in read models with a tenth of the orders, and with orders that never ship. It runs only on request.
@@ -29,7 +30,7 @@ from benchmarks.machine import describe
 from benchmarks.replay.installation import Figures, Installation, installation
 from benchmarks.saved_results import Rounds, save_results
 
-DEFAULT_PARTS = ("custom", "loop", "runner", "built-in", "movements")
+DEFAULT_PARTS = ("custom", "loop", "runner", "money", "built-in", "movements")
 CUSTOM_CASES = {
     "loop": ("bulk_loop", "per_order"),
     "custom": ("per_order", "per_order_with_get", "bare_read"),
@@ -52,6 +53,7 @@ COMPARISONS = (
 BUILT_IN_CPU_AIM = 0.9
 BUILT_IN_MEMORY_AIM = 1.1
 MOVEMENTS_AIM = 1.25
+MONEY_AIM = 1.5
 
 
 def compare_custom(ours: Installation, *, parts: Collection[str], orders: int, rounds: int) -> dict[str, Rounds]:
@@ -90,6 +92,16 @@ def compare_built_in(ours: Installation, *, other: Installation | None, rounds: 
     ratios = list(map(_ratios, runs, baselines))
     _print_ratio("CPU time, built-in / other commit", [ratio.cpu_s for ratio in ratios], aim=BUILT_IN_CPU_AIM)
     _print_ratio("peak memory, built-in / other commit", [ratio.peak_mb for ratio in ratios], aim=BUILT_IN_MEMORY_AIM)
+
+
+def compare_money(ours: Installation, *, rounds: int) -> None:
+    _print_header("revenue per day")
+    pairs = [(ours.measure("daily_revenue"), ours.measure("revenue_by_stored_events")) for _ in range(rounds)]
+    for label, runs in zip(("MoneyMoved", "stored events"), zip(*pairs, strict=True), strict=True):
+        _print_row(label, runs)
+    ratios = [_ratios(*pair) for pair in pairs]
+    _print_ratio("elapsed time, MoneyMoved / stored events", [ratio.elapsed_s for ratio in ratios], aim=MONEY_AIM)
+    _print_ratio("CPU time, MoneyMoved / stored events", [ratio.cpu_s for ratio in ratios])
 
 
 def compare_movements(ours: Installation, *, other: Installation | None) -> None:
@@ -158,6 +170,8 @@ def main() -> None:
             other = stack.enter_context(installation(options.orders, commit=options.compare))
         if "built-in" in parts:
             compare_built_in(ours, other=other, rounds=options.rounds)
+        if "money" in parts:
+            compare_money(ours, rounds=options.rounds)
         if "movements" in parts:
             compare_movements(ours, other=other)
         if parts & CUSTOM_CASES.keys():

@@ -1,4 +1,7 @@
-"""Two custom projections that build the same table, which has one row per order."""
+"""Two custom projections that build the same table with one row per order, and a baseline for `MoneyMoved`."""
+
+from datetime import UTC
+from typing import Any
 
 from orderwright import Batch, Projection, Table, events, handles
 from orderwright.events import Envelope
@@ -61,3 +64,30 @@ class PerOrderWithGet(PerOrder):
     def captured(self, envelope: Envelope[events.Captured], batch: Batch) -> None:
         if row := batch.get(self.rows, order_id=envelope.order_id):
             batch.update(self.rows, order_id=envelope.order_id, captured=row["captured"] + envelope.event.amount.amount)
+
+
+class RevenueByStoredEvents(Projection):
+    """The manual's `DailyRevenue` from stored events alone. It has the wrong day for a checkout's payment."""
+
+    name = "revenue_by_stored_events"
+    days = Table(
+        name,
+        {"day": "date", "currency": "text", "captured": "bigint", "refunded": "bigint", "net": "bigint"},
+        key=["day", "currency"],
+    )
+
+    @handles(events.Captured, events.CapturedExternally)
+    def captured(self, envelope: Envelope[Any], batch: Batch) -> None:
+        self.add(envelope, batch, captured=envelope.event.amount.amount)
+
+    @handles(events.Refunded, events.RefundedExternally)
+    def refunded(self, envelope: Envelope[Any], batch: Batch) -> None:
+        self.add(envelope, batch, refunded=envelope.event.amount.amount)
+
+    @handles(events.RefundBounced, events.ExternalRefundFailed)
+    def refund_failed(self, envelope: Envelope[Any], batch: Batch) -> None:
+        self.add(envelope, batch, refunded=-envelope.event.amount.amount)
+
+    def add(self, envelope: Envelope[Any], batch: Batch, captured: int = 0, refunded: int = 0) -> None:
+        key = {"day": envelope.event.at.astimezone(UTC).date(), "currency": envelope.event.amount.currency}
+        batch.increment(self.days, **key, captured=captured, refunded=refunded, net=captured - refunded)

@@ -6,7 +6,7 @@ import msgspec
 import psycopg
 
 from benchmarks.replay.case_runner import run_case
-from benchmarks.replay.projections import PerOrder, PerOrderWithGet
+from benchmarks.replay.projections import PerOrder, PerOrderWithGet, RevenueByStoredEvents
 from orderwright import Projection
 from orderwright.application.support.diagnostics import logs
 from orderwright.entrypoints.bootstrap.projections import Projections
@@ -22,6 +22,12 @@ def bare_read(dsn: str) -> None:
             msgspec.json.decode(row[-1])
 
 
+def replay_example(dsn: str) -> None:
+    from examples.daily_revenue import DailyRevenue  # a compared commit may lack `MoneyMoved`
+
+    replay(dsn, custom=DailyRevenue)
+
+
 def replay(dsn: str, *, custom: type[Projection] | None = None) -> None:
     """Replay one custom projection, or else all built-in ones, as `orderwright replay` does."""
     paths = [f"{custom.__module__}:{custom.__name__}"] if custom else []
@@ -35,6 +41,8 @@ def replay(dsn: str, *, custom: type[Projection] | None = None) -> None:
 CASES = {
     "bare_read": bare_read,
     "built_in": replay,
+    "daily_revenue": replay_example,
+    RevenueByStoredEvents.name: partial(replay, custom=RevenueByStoredEvents),
     PerOrder.name: partial(replay, custom=PerOrder),
     PerOrderWithGet.name: partial(replay, custom=PerOrderWithGet),
 }

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 import orderwright
 from orderwright import adapters, commands, imports, models, outbox, testing
-from orderwright.events import Envelope, UntypedEvent
+from orderwright.events import Envelope, MoneyMoved, UntypedEvent
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
 LINE_LENGTH = 100
@@ -28,7 +28,9 @@ def blocks() -> list[str]:
                 described[name] = value
     events = "Exports the classes below, the base class `Event`, and every class in the [event reference](events.md)."
     result += ["## orderwright.events", events]
-    return [*result, "### Envelope", *_describe(Envelope), "### UntypedEvent", *_describe(UntypedEvent)]
+    for kind in (Envelope, MoneyMoved, UntypedEvent):
+        result += [f"### {kind.__name__}", *_describe(kind)]
+    return result
 
 
 def _describe(cls: object, exported_as: str = "") -> list[str]:  # noqa: PLR0911 - one case per kind of object

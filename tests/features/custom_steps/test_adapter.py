@@ -95,6 +95,20 @@ def test_any_other_response_is_an_error(erp, status, error):
     assert type(raised.value) is error
 
 
+def test_a_reminder_goes_to_its_own_url_with_its_own_key(erp):
+    erp.replies[:] = [(200, b"sent")]
+    step = CustomStep(
+        "id", before="allocate", timeout=timedelta(days=2), remind=f"{erp.url}/remind", remind_after=[timedelta(days=1)]
+    )
+    subject = StepSubject(placed=an_order(), country="DE", units=())
+    person, key = Person(ship_to=NO_ADDRESS), "o1:step:id:1:remind:1"
+    with ExitStack() as stack:
+        request = CallCustomStep(key=key, name="id", undo=False, remind=True, subject=subject, person=person)
+        assert CustomStepCaller.connect({"id": step}, stack, 5).call(request).outcome == "done"
+    _, path, headers, body = erp.requests[-1]
+    assert (path, headers["Idempotency-Key"], json.loads(body)["action"]) == ("/remind", key, "remind")
+
+
 def test_the_undo_has_the_same_key_but_its_own_idempotency_header(erp):
     call(erp, 200, b"OK", undo=True)
     _, path, headers, body = erp.requests[-1]

@@ -55,6 +55,7 @@ TESTED = {
     ),
     "docs/how-to/returns.md": (4, "system/docs/test_back_office.py"),
     "docs/how-to/shipping-labels.md": (1, "system/docs/test_providers.py"),
+    "docs/how-to/subscriptions.md": (2, "system/docs/test_subscriptions.py"),
     "docs/how-to/stock.md": (6, "system/docs/test_back_office.py", "system/docs/test_own_storefront.py"),
     "docs/how-to/submit-orders.md": (
         3,
