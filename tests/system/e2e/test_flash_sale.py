@@ -61,7 +61,7 @@ def test_exactly_the_stock_is_sold_and_abandoned_carts_fill_a_backorder(tmp_path
     token = run(program, "tokens create shop --scope read --scope submit --scope warehouse").out.strip()
     port = reserve_port()
     with ExitStack() as stack:
-        stack.enter_context(program.running("web", "api", "--port", str(port)))
+        stack.enter_context(program.running("web", "--serve", "api", "--port", str(port)))
         worker, _, relay, _ = (
             stack.enter_context(program.running(role)) for role in ("worker", "worker", "relay", "projector")
         )

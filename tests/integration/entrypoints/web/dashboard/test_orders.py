@@ -287,6 +287,23 @@ def test_staff_record_the_payment_of_a_declined_order(
     assert "Record payment" not in page
 
 
+def test_staff_find_retry_and_stop_a_declined_renewal(shop, database, admin):
+    shop.world.services.behave(soft_decline_share=1, soft_recovery_share=0)
+    shop.place("o1", retry_days=(1, 3), channel="renewal", tags=("tea",))
+    shop.place("o2", channel="web")
+    shop.worker()
+    drive(shop, lambda: all("HoldPlaced" in shop.event_types(name) for name in ("o1", "o2")), wake_ready_jobs=True)
+    catch_up(database)
+    listed = admin.page("/orders?decline_code=insufficient_funds&channel=renewal&tag=tea").links
+    assert ("/order/o1" in listed, "/order/o2" in listed) == (True, False)
+    assert "Next retry" in admin.page("/order/o1").text
+
+    assert "being tried again" in admin.follow(admin.submit("/order/o1", "/retry-payment/"))
+    drive(shop, lambda: shop.event_types("o1").count("HoldPlaced") == 2, wake_ready_jobs=True)
+    page = admin.follow(admin.submit("/order/o1", "/stop-retries/"))
+    assert ("(stopped)" in page, "Next retry" in page, "Retry payment" in page) == (True, False, True)
+
+
 def test_address_change_is_validated_and_redacted(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     address = {"name": "Grace", "street": "Wall Street 8", "city": "New York", "country": "Nowhere"}
