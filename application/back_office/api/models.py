@@ -251,7 +251,7 @@ class Order(PublicModel):
     declines: tuple[Decline, ...] = ()
     """The declined attempts of the order's payment, oldest first."""
     next_retry_at: datetime | None = None
-    """When a worker tries the declined payment again."""
+    """When a worker tries the declined payment again, unless the order has another hold."""
     reservation: str | None = None
     """The reference of the stock reservation that the submission named."""
     is_reserved: bool | None = None

@@ -43,6 +43,8 @@ class RetryPayment(OrderCommand):
         if not retries.can_retry(view):
             code = view.payment.decline_codes[view.payment.authorizations]
             raise CommandRefused(f"this decline ({code}) cannot be retried; the customer must pay another way")
+        if len(view.order.holds) > 1:
+            raise CommandRefused("the order has another hold; release that first")
         require_gateway(context, field="order_id")
         require_token(view, context)
         note = context.encrypt(view, self.note)
@@ -50,9 +52,6 @@ class RetryPayment(OrderCommand):
 
     def effect(self, change: Transition) -> Effect:
         return money_effects.of_release(change)
-
-    def notice(self, after: OrderView) -> str:
-        return "the attempt waits until the order's other holds are released" if after.order.holds else ""
 
 
 @redact_repr("note")
@@ -78,12 +77,14 @@ class StopPaymentRetries(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if view.order.has_stopped_retries:
             return ()
-        payment = view.payment
-        if not view.placed.retry_days or payment.authorized or view.order.former_tokens or view.order.is_ending():
+        if not retries.has_schedule(view) or view.order.is_ending():
             raise CommandRefused("the order has no retries to stop")
         stopped = orders.PaymentRetriesStopped(note=context.encrypt(view, self.note), by=context.actor, at=context.now)
         return ((order_stream(view.order_id), (stopped,)),)
 
     def notice(self, after: OrderView) -> str:
         hold = retries.decline_hold(after)
-        return Text("unless it is paid, the order is cancelled at ", hold.until) if hold and hold.until else ""
+        if hold and hold.until:
+            return Text("unless it is paid, the order is cancelled at ", hold.until)
+        is_unanswered = not (after.payment.authorized or after.order.is_ending())
+        return "the current attempt is still made; to prevent a charge, cancel the order" if is_unanswered else ""

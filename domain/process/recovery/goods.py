@@ -14,6 +14,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
+from orderwright.domain.payment.upfront import is_upfront
 from orderwright.domain.process.accounts.capture_amounts import parcel_value
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_fulfillment, on_order
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -299,7 +300,8 @@ def _shipped(view: OrderView) -> set[int]:
 
 
 def _lost_captures(draft: Draft) -> list[tuple[Call, Money]]:
-    calls = draft.of_step(Step.CAPTURE)
+    """Return the captures that show a shipment. That of a whole order precedes its allocation."""
+    calls = [call for call in draft.of_step(Step.CAPTURE) if not is_upfront(call.subject)]
     return [(call, call.answer.amount) for call in calls if isinstance(call.answer, outside.PaymentCaptured)]
 
 
@@ -374,7 +376,9 @@ def _captured_without_key(draft: Draft, response: outside.LostCalls) -> int:
     at_provider = sum(
         state.captured.amount - payment.captured_on(reference) for reference, state in response.states.items()
     )
-    return max(0, at_provider - sum(amount.amount for _, amount in _lost_captures(draft)))
+    answers = [call.answer for call in draft.of_step(Step.CAPTURE)]
+    with_key = sum(answer.amount.amount for answer in answers if isinstance(answer, outside.PaymentCaptured))
+    return max(0, at_provider - with_key)
 
 
 def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:
