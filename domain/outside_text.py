@@ -30,6 +30,17 @@ def is_code(text: str) -> bool:
     return _CODE.fullmatch(text) is not None
 
 
+def with_code(code: str, message: str) -> str:
+    """Put an adapter's error code before its message. Anything but a code is omitted."""
+    return f"code {code}: {message}" if code and is_code(code) else message
+
+
+def code_of(error: str) -> str:
+    """Return the code that `with_code` has put into a stored error, or an empty string."""
+    found = re.search(f": code ({_CODE.pattern}): ", error)
+    return found[1] if found else ""
+
+
 def is_address_code(code: str) -> bool:
     """Return whether a service's code, such as `address_invalid` or `ADDRESS.VERIFY.FAILURE`, is about the address."""
     return "address" in code.lower()

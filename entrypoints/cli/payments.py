@@ -25,9 +25,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.refund_and_exchange_options import Earlier, OutsideGateway
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, parse_amount, report
 
-app = group(
-    "payments", "Refund customers, retry declined payments, correct recorded payments and sync with the gateway."
-)
+app = group("payments", "Refund customers, retry or correct payments, and sync with the gateway.")
 
 
 @command(app, "refund", options=WRITE_OPTIONS, example="payments refund WEB-1001 --amount 20.00 --key ticket-17")

@@ -10,7 +10,7 @@ from orderwright.application.support.user_calls.failures import type_and_locatio
 from orderwright.domain.errors import ConditionFailed, Poison, Transient
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import StepSubject
-from orderwright.domain.outside_text import is_code, quote
+from orderwright.domain.outside_text import quote, with_code
 from orderwright.domain.personal import Person
 
 
@@ -45,4 +45,4 @@ def call_function(
 
 def _describe(error: Exception) -> str:
     code = str(error.code) if isinstance(error, Transient | Poison) else ""
-    return ": ".join(filter(None, [type_and_location(error), code if is_code(code) else "", quote(str(error))]))
+    return f"{type_and_location(error)}: {with_code(code, quote(str(error)))}"

@@ -29,7 +29,6 @@ class RetryPayment(OrderCommand):
 
     operation = "retry-payment"
     records = (orders.HoldReleased,)
-    doubts_repetition = False
 
     note: str = ""
 
@@ -49,6 +48,9 @@ class RetryPayment(OrderCommand):
         require_token(view, context)
         note = context.encrypt(view, self.note)
         return on_order(view, orders.ReleaseHold(reason=hold.reason, note=note, by=context.actor, at=context.now))
+
+    def doubts(self, change: Transition, _context: CommandContext) -> list[str]:
+        return ["the retries of this payment were stopped"] if change.before.order.has_stopped_retries else []
 
     def effect(self, change: Transition) -> Effect:
         return money_effects.of_release(change)

@@ -10,7 +10,14 @@ from msgspec.structs import replace
 
 from orderwright.application.pipeline.ports.encryption import Decryptor
 from orderwright.domain import errors, outside
-from orderwright.domain.outside_text import PLACEHOLDER, ExplainedPending, ExplainedRefusal, is_code, split_quote
+from orderwright.domain.outside_text import (
+    PLACEHOLDER,
+    ExplainedPending,
+    ExplainedRefusal,
+    is_code,
+    split_quote,
+    with_code,
+)
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.jobs import JobKey
 
@@ -103,7 +110,7 @@ def _clean_error(error: Exception, texts: list[str]) -> Exception:
     """Return an error that the worker classifies like `error`. Of an error from other code, only its code is kept."""
     own, quoted = split_quote(str(error)) if _is_own(error) else (PLACEHOLDER, str(error))
     if not _is_own(error) and isinstance(error, errors.Transient | errors.Poison) and error.code:
-        own = f"{_code(str(error.code), texts)}: {own}"
+        own = with_code(_code(str(error.code), texts), own)
     elif not quoted:
         return error
     texts.append(quoted)

@@ -92,6 +92,7 @@ _MESSAGES = {
     "too_short": "must have at least {min_length} entry",
     "too_long": "must have at most {max_length} entries",
     "enum": "must be one of {expected}",
+    "literal_error": "must be one of {expected}",
 }
 
 

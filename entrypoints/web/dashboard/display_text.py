@@ -11,7 +11,7 @@ from orderwright.application.pipeline.queries.display_formatting import STEPS, d
 from orderwright.application.pipeline.queries.job_descriptions import describe_job, describe_key
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import CancelReason, SettledElsewhere
-from orderwright.domain.outside_text import PLACEHOLDER
+from orderwright.domain.outside_text import PLACEHOLDER, code_of
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.accounts import payer
 from orderwright.domain.process.core.attention_item import Kind
@@ -22,6 +22,7 @@ from orderwright.domain.values import NO_ADDRESS
 __all__ = [
     "PLACEHOLDER",
     "STEPS",
+    "code_of",
     "decode_id",
     "describe_job",
     "describe_key",

@@ -279,10 +279,6 @@ def per_day(movements):
     return {day: (each["capture"], each["refund"], each["capture"] - each["refund"]) for day, each in sums.items()}
 
 
-def without_new_accounts(movements):
-    return [movement for movement in movements if movement[0] not in NEW_ACCOUNTS]
-
-
 @pytest.fixture(scope="module")
 def renewals(tmp_path_factory):
     assert len(ORDERS) == 500
@@ -308,13 +304,8 @@ def test_each_renewal_is_charged_once_or_cancelled(renewals):
         "requires_payment_method",
     }
     statuses = {order.order_id: order.status for order in renewals.orders()}
-    for order_id in ORDERS.keys() - NEW_ACCOUNTS:
-        assert statuses[order_id] == ("cancelled" if ORDERS[order_id].is_cancelled else "shipped"), order_id
-
-
-@pytest.mark.xfail(raises=AssertionError, reason="`recover` takes the payment for that of another order")
-def test_a_lost_payment_by_another_stripe_customer_pays_for_its_renewal(renewals):
-    assert {order.status for order in renewals.orders() if order.order_id in NEW_ACCOUNTS} == {"shipped"}
+    for order_id, kind in ORDERS.items():
+        assert statuses[order_id] == ("cancelled" if kind.is_cancelled else "shipped"), order_id
 
 
 def test_no_retry_comes_early_or_twice(renewals):
@@ -336,17 +327,9 @@ def test_the_projection_and_the_report_agree_for_each_day(renewals):
 def test_the_report_has_each_movement_of_the_gateway_on_its_day_or_on_the_day_of_its_recovery(renewals):
     expected = sorted(
         (order_id, RESTORE_DAY if 0 < day < RESTORE_DAY else day, kind, amount)
-        for order_id, day, kind, amount in without_new_accounts(renewals.gateway_movements())
+        for order_id, day, kind, amount in renewals.gateway_movements()
     )
-    assert without_new_accounts(renewals.reported_movements()) == expected
-
-
-@pytest.mark.xfail(
-    raises=AssertionError, reason="`recover` dates lost captures and refunds to the day on which it runs"
-)
-def test_the_report_and_the_gateway_agree_for_the_days_that_the_restore_lost(renewals):
-    reported, moved = renewals.reported_movements(), renewals.gateway_movements()
-    assert per_day(without_new_accounts(reported)) == per_day(without_new_accounts(moved))
+    assert renewals.reported_movements() == expected
 
 
 def test_staff_only_have_to_check_the_parcels_that_were_edited_during_picking(renewals):
@@ -355,7 +338,5 @@ def test_staff_only_have_to_check_the_parcels_that_were_edited_during_picking(re
     assert items == [(name, "parcel_check") for name in named("cup-added", "tea-removed")]
 
 
-def test_reconciliation_lists_only_the_payments_that_the_recovery_did_not_record(renewals):
-    unrecorded = {row[0] for row in renewals.gateway_movements()} - {row[0] for row in renewals.reported_movements()}
-    differences = renewals.shop.run("reconcile --json", code=1 if unrecorded else 0).json()
-    assert sorted(difference["order_id"] for difference in differences) == sorted(unrecorded)
+def test_reconciliation_finds_no_difference(renewals):
+    assert renewals.shop.run("reconcile --json").json() == []

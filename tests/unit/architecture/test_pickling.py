@@ -44,7 +44,9 @@ def example_error(cls):
         "reason": Text("cannot ship ", product("CUP", 2)),
     }
     _self, *names = inspect.signature(cls.__init__).parameters
-    return cls(**{name: arguments.get(name, name) for name in names})
+    return cls(
+        *["message"] * ("args" in names), **{name: arguments.get(name, name) for name in names if name != "args"}
+    )
 
 
 def round_trip(value):

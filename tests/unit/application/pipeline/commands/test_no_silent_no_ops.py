@@ -84,7 +84,7 @@ def paid_by_gift_card(shop):
 
 def declined(shop):
     shop.world.services.behave(soft_decline_share=1)
-    shop.submit(retry_days=(1, 3))
+    shop.order({"sku": "cup", "quantity": 1, "amount": 1000}, payment={"token": "tok_ok", "retry_days": [1, 3]})
 
 
 def syncing(shop):

@@ -28,6 +28,11 @@ TRANSFER = c.TransferStock("north", "cup", 5, destination="south", delivery="t1"
 DOUBT = "confirmation_required"
 
 
+def declined(shop):
+    shop.world.services.behave(soft_decline_share=1, soft_recovery_share=0)
+    shop.submit()
+
+
 def picking(shop, **changes):
     [key] = shop.handler.key_store.get_or_create_keys([CustomerIdentity(customer_id="c1")])
     shop.submit(customer=key.owner, person=key.encrypt_person(Person(ship_to=ADDRESS)), **changes)
@@ -73,6 +78,7 @@ def repay(shop):
 # Each row has the result of the second request, the order's state, any earlier commands, and the repeated command.
 MOVES_MONEY_OR_GOODS = [
     (DOUBT, delivered, REFUND),
+    (DOUBT, declined, c.RetryPayment("o1")),
     (DOUBT, shipped_on_invoice, REFUND),
     (DOUBT, delivered, c.RefundOrder("o1", lines={1: 1})),
     (DOUBT, picking, c.CancelOrder("o1", lines={1: 1})),
@@ -125,7 +131,7 @@ MOVES_NOTHING = {
     *(c.ChangeAddress, c.ChangeContact, c.ChangeTexts, c.CompleteStep, c.RetryStep, c.SkipStep),
     *(c.PackParcel, c.UnpackParcel, c.SetParcelDetails, c.MarkReadyForPickup, c.ExpectStock),
     *(c.ApproveReturn, c.RejectReturn, c.CancelReturn, c.RequestReturnLabel),
-    *(c.RetryPayment, c.StopPaymentRetries),
+    c.StopPaymentRetries,
     *(c.ReserveStock, c.ReleaseReservation, c.ConsumeReservation),  # their reference identifies a repetition
 }
 

@@ -16,7 +16,7 @@ IGNORED = {
     *("RecoveryRequested", "RecoveryChecked", "CommentAdded", "BankDetailsRecorded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),
-    *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
+    *("AuthorizationStarted", "AuthorizationExpiring", "PaymentTokenChanged"),
     *("CaptureStarted", "VoidStarted", "VoidFailed", "FraudAlertOpened", "FraudAlertClosed"),
     *("RefundStarted", "PaymentSyncRequested", "PaymentSynced"),
     "StockReserved",
