@@ -72,6 +72,9 @@ class CustomSteps:
             when=lambda order: self._world.services.is_sampled(0.8, step.name, order.order_id, order.country),
             timeout=timedelta(seconds=step.timeout_s) if step.timeout_s else None,
             on_timeout=step.on_timeout,
+            on_refused=step.on_refused,
+            remind=partial(self._remind, step.name) if step.remind_after_s else None,
+            remind_after=[timedelta(seconds=delay) for delay in step.remind_after_s],
             personal_data=step.personal_data,
         )
 
@@ -95,6 +98,13 @@ class CustomSteps:
             return StepResult.refused("too late") if action == "undo" else None
         results = {"done": StepResult.done({"key": key}), "pending": StepResult.pending()}
         return results.get(outcome, StepResult.refused("unknown customer")) if action == "run" else None
+
+    def _remind(self, name: str, order: StepOrder, key: str) -> None:
+        self._world.trace.note("remind", key)
+        with self._world.oracle.reporting_errors():
+            self.checker.check_reminder(name, order, key)
+        if self._fails("service error", key):
+            raise ConnectionError
 
     def _fails(self, kind: str, key: str) -> bool:
         """Inject a fault. Steps also fail in scenarios in which no other service does."""

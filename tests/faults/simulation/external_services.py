@@ -18,11 +18,13 @@ from orderwright.infrastructure.simulator.call_types import RequestContext
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, Recipient
 from tests.faults.simulation.box_reports import BoxReports
 from tests.faults.simulation.database import START
+from tests.faults.simulation.edit_model import surcharge_number
 from tests.faults.simulation.provider_records import ProviderRecords
 from tests.faults.simulation.scenario import Scenario
 from tests.faults.simulation.scheduler import Scheduler
 from tests.faults.simulation.seeded_random import draw, seeded_rng
 from tests.faults.simulation.service_outcomes import Outcomes
+from tests.faults.simulation.term_scenarios import decline_code
 from tests.faults.simulation.trace import Trace
 
 AUTHORIZATION_TTL_S = 90 * 86_400.0
@@ -108,6 +110,10 @@ class ExternalServices:
     def rejects(self, *subject: object) -> bool:
         """Return whether to inject a business rejection for the subject."""
         return not self.faults_stopped and self.is_sampled(self._scenario.declines, *subject)
+
+    def decline_code(self, order_id: str, key: str) -> str:
+        """Return the code with which the bank declines an order with retries. That continues after the fault phase."""
+        return "" if surcharge_number(key) else decline_code(self._scenario, order_id, int(key.rpartition(":")[2]))
 
     def is_prepaid(self, order_id: str) -> bool:
         """Return whether the order was already charged at checkout."""

@@ -5,6 +5,10 @@ from collections.abc import Iterator
 
 from tests.faults.simulation.oracle import Oracle
 from tests.faults.simulation.provider_records import ProviderRecords
+from tests.faults.simulation.seeded_random import seeded_rng
+from tests.kit.checker.order_terms import retries_follow_the_schedule, upfront_captures_come_first
+from tests.kit.memory.store import MemoryStore
+from tests.kit.money_checks import evidence_of, movement_problems, summary_problems
 
 Finding = tuple[str, str]
 
@@ -29,6 +33,17 @@ def check_final_state(
     yield from _check_refunds(oracle, records)
     yield from _check_parcels(oracle, records)
     yield from _check_stock(oracle)
+
+
+def check_history(store: MemoryStore, seed: int) -> Iterator[Finding]:
+    """Check the payment terms with the independent checker, and the money that the projections count."""
+    log = store.read_all(after=0, limit=1_000_000)
+    evidence = evidence_of(log)
+    yield from upfront_captures_come_first(evidence)
+    yield from retries_follow_the_schedule(evidence)
+    yield from (("projections", problem) for problem in movement_problems(log, seeded_rng(seed, "pages")))
+    for order_id in evidence.orders:
+        yield from ((order_id, problem) for problem in summary_problems(order_id, store.read_orders([order_id])))
 
 
 def _check_submissions(oracle: Oracle) -> Iterator[Finding]:

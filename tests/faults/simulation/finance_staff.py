@@ -9,6 +9,7 @@ from orderwright.application.back_office.payments.refund_commands import (
     RefundOrder,
     WithdrawRefund,
 )
+from orderwright.application.back_office.payments.retry_commands import RetryPayment, StopPaymentRetries
 
 if TYPE_CHECKING:
     from tests.faults.simulation.world import World
@@ -39,6 +40,18 @@ class FinanceStaff:
         if refunds := self._world.oracle.orders[order_id].refunds:
             withdrawal = WithdrawRefund(order_id, number=max(refunds))
             self._world.users.execute(f"withdraws a refund of {order_id}", withdrawal)
+
+    def retry_payment(self, order_id: str) -> None:
+        self._world.users.execute(f"retries the payment of {order_id}", RetryPayment(order_id))
+
+    def stop_retries(self, order_id: str) -> None:
+        self._world.users.execute(f"stops the retries of {order_id}", StopPaymentRetries(order_id))
+
+    def follow_retries(self) -> None:
+        """Sometimes retry a payment between its scheduled retries, or stop them."""
+        for order_id, order in list(self._world.oracle.orders.items()):
+            if order.awaits_retry() and self._rng.random() < 0.2:
+                self._rng.choice([self.retry_payment, self.retry_payment, self.stop_retries])(order_id)
 
     def bounce(self) -> None:
         """Fail one completed refund, as if the customer's account were closed, and record the failure."""

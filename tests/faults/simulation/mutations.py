@@ -211,6 +211,7 @@ def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
         own_services=False,
         one_capture="",
         prepaid_share=0.0,
+        terms_share=0.0,
         pending_share=0.0,
         refund_share=0.0,
         bundle_share=mutation.bundle_share,

@@ -12,6 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from tests.faults.simulation.edit_model import Edits, surcharge_number
+from tests.kit.checker.evidence import is_upfront
 
 RunId = tuple[str, int, int]
 
@@ -91,6 +92,7 @@ class Order:
     """The state of one order.
 
     `failed`: dead-lettered runs.
+    `is_declined`: the first payment was declined, and its hold has not been released.
     `unpaid`: parcels whose capture the gateway rejected.
     `settled`: parcels that no longer need a capture.
     `collected`: the `captured` amounts, grouped by the parcel in each capture's idempotency key.
@@ -119,6 +121,7 @@ class Order:
     authorizations: int = 0
     authorized: int = 0
     was_authorized: bool = False
+    is_declined: bool = False
     taken: bool = False
     reference: str = ""
     captured: dict[str, int] = field(default_factory=dict)
@@ -148,6 +151,10 @@ class Order:
 
     def is_blocked(self) -> bool:
         return any(run_id[0] not in ("notify", "refund", "custom", "undo") for run_id in self.failed)
+
+    def awaits_retry(self) -> bool:
+        """Return whether an order with retries is held only because of a decline."""
+        return self.is_declined and bool(self.placed.retry_days) and self.holds == {"AWAITING_PAYMENT"}
 
     def is_incomplete(self) -> bool:
         """Return whether a `ship-complete` order has lost units that no parcel contains yet."""
@@ -352,6 +359,7 @@ def _released_hold(order: Order, _: str, event: Any) -> None:
     name = event.name or event.reason
     require(name in order.holds, f"{name} released without a hold")
     require(not name.islower() or event.by in {name, "timer"}, f"{event.by} released the hold of {name}")
+    order.is_declined &= name != "AWAITING_PAYMENT"
     order.holds.discard(name)
     order.fraud_holds.discard(name)
     if event.reason == "NO_WAREHOUSE":
@@ -397,6 +405,11 @@ def _authorized(order: Order, _: str, event: Any) -> None:
     order.was_authorized, order.void_refused, order.taken = True, False, bool(event.taken)
 
 
+def _declined(order: Order, _: str, event: Any) -> None:
+    _finish_payment_call(order, event)
+    order.is_declined = not order.was_authorized and not order.holds
+
+
 def _expiring(order: Order, _: str, __: Any) -> None:
     has_unpaid_surplus = order.accepted - order.captured.keys()
     require(order.open_authorization() or has_unpaid_surplus, "expiry without an open authorization")
@@ -408,6 +421,10 @@ def _expiry_warned(order: Order, _: str, event: Any) -> None:
 
 def _capturing(order: Order, _: str, event: Any) -> None:
     require(not order.closed, "captured after the close")
+    if is_upfront(event.fulfillment_id):  # `check_history` checks its amount and its time
+        order.require_active("captured upfront")
+        _start_payment_call(order, event)
+        return
     is_surplus = order.taken and _number(event.fulfillment_id) == 0  # charged at checkout for unshipped goods
     for parcel in (event.fulfillment_id, *(share.fulfillment_id for share in event.along)):
         require(is_surplus or order.parcels[parcel].state in ("shipped", "delivered"), "captured before handover")
@@ -431,7 +448,8 @@ def _captured(order: Order, _: str, event: Any) -> None:
 
 def _not_captured(order: Order, _: str, event: Any) -> None:
     _finish_payment_call(order, event)
-    order.unpaid.add(event.fulfillment_id)
+    if not is_upfront(event.fulfillment_id):
+        order.unpaid.add(event.fulfillment_id)
 
 
 def _settled(order: Order, _: str, event: Any) -> None:
@@ -821,7 +839,8 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "Authorized": _authorized,
     "AuthorizationExpiring": _expiring,
     "AuthorizationExpiryWarned": _expiry_warned,
-    "AuthorizationDeclined": lambda order, _, event: _finish_payment_call(order, event),
+    "AuthorizationDeclined": _declined,
+    "PaymentRetriesStopped": lambda order, _, __: require(order.placed.retry_days, "stopped without retries"),
     "CaptureStarted": _capturing,
     "Captured": _captured,
     "CaptureFailed": _not_captured,

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from orderwright.application.support.diagnostics import failpoints
 from tests.faults.simulation.determinism_guard import detect_nondeterminism
-from tests.faults.simulation.final_checks import check_final_state
+from tests.faults.simulation.final_checks import check_final_state, check_history
 from tests.faults.simulation.scenario import Scenario, ScheduledFault
 from tests.faults.simulation.scheduled_faults import inject
 from tests.faults.simulation.users import SKUS
@@ -115,10 +115,11 @@ class Run:
         world.custom_steps.process_pending()
         world.packers.process_pending()
         world.finance.refund_closed_orders()
+        world.finance.follow_retries()
         if not world.scenario.passive_staff:
             world.finance.collect()
             for order_id, order in list(world.oracle.orders.items()):
-                if order.holds and not order.unpaid:
+                if order.holds and not order.unpaid and not order.awaits_retry():
                     world.users.release(order_id)
             self._restock()
         world.scheduler.after(MANUAL_WORK_INTERVAL_S, "users", "manual work", self._do_manual_work, idle=True)
@@ -159,6 +160,8 @@ class Run:
         for subject, description in world.services.boxes.final_findings(world.oracle):
             world.oracle.report(subject, description)
         for subject, description in world.custom_steps.checker.final_findings():
+            world.oracle.report(subject, description)
+        for subject, description in check_history(world.database.store, world.scenario.seed):
             world.oracle.report(subject, description)
 
     @contextmanager

@@ -5,7 +5,7 @@ two. Faults in `rates` occur randomly at statements, messages and calls. Faults 
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import Literal
 
@@ -59,6 +59,8 @@ MAX_OCCURRENCES: Mapping[str, int] = {
 }
 """The maximum number of occurrences of each fault kind in one run."""
 
+TERM_ACTIONS: Mapping[str, int] = {"retry payment": 6, "stop retries": 2}
+"""The same for the actions that only scenarios with payment terms have."""
 
 LONG_WINDOW_S, SHORT_WINDOW_S = 86_400.0, 15.0
 LONG_DELAYS = {"store slow", "freeze"}
@@ -93,6 +95,7 @@ class Scenario:
     `custom_steps`: the shop's own steps; see `step_scenarios`.
     `bundle_share`: the share of order lines that name a bundle.
     `reports_boxes`: the warehouse services ship in several boxes, and may stop after accepting; see `box_reports`.
+    `terms_share`: the share of orders with an immediate capture, and also of those with retries; see `term_scenarios`.
     """
 
     seed: int
@@ -118,6 +121,7 @@ class Scenario:
     custom_steps: tuple[PlannedStep, ...] = ()
     bundle_share: float = 0.0
     reports_boxes: bool = False
+    terms_share: float = 0.0
 
     def kinds(self) -> list[str]:
         """Return the enabled fault kinds."""
@@ -129,7 +133,8 @@ def scenario_for(seed: int) -> Scenario:
     rng = seeded_rng(seed, "shape")
     fault_phase_s = rng.choice([5.0, 15.0, 15.0, 40.0, 90.0])
     window_s = rng.choice([LONG_WINDOW_S, LONG_WINDOW_S, SHORT_WINDOW_S])
-    return Scenario(
+    terms = seeded_rng(seed, "payment terms")
+    scenario = Scenario(
         seed=seed,
         orders=tuple(range(1, rng.choice([2, 4, 5, 6, 8, 10, 12, 15]) + 1)),
         workers=rng.choice([1, 2, 2, 3, 3, 4]),
@@ -152,7 +157,10 @@ def scenario_for(seed: int) -> Scenario:
         own_services=rng.random() < 0.3,
         bundle_share=seeded_rng(seed, "bundles").choice([0.0, 0.0, 0.5]),
         reports_boxes=seeded_rng(seed, "boxes").random() < 0.5,
+        terms_share=terms.choice([0.0, 0.0, 0.0, 0.5, 0.8]),
     )
+    actions = plan_of(terms, fault_phase_s, TERM_ACTIONS) if scenario.terms_share else ()
+    return replace(scenario, plan=tuple(sorted((*scenario.plan, *actions), key=lambda fault: fault.at)))
 
 
 def _random_rates(rng: Random, window_s: float) -> dict[str, float]:

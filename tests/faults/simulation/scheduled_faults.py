@@ -91,6 +91,8 @@ _HANDLERS: dict[str, Callable[["World", ScheduledFault], None]] = {
     "short pick": lambda world, fault: world.packers.report_short_pick(_target_order(world, fault)),
     "refund": lambda world, fault: world.finance.refund(_target_order(world, fault)),
     "withdrawal": lambda world, fault: world.finance.withdraw(_target_order(world, fault)),
+    "retry payment": lambda world, fault: world.finance.retry_payment(_target_order(world, fault)),
+    "stop retries": lambda world, fault: world.finance.stop_retries(_target_order(world, fault)),
     "bounce": lambda world, _: world.finance.bounce(),
     "retry dead letters": lambda world, _: world.operators.process_pending(),
     "second relay": _second_relay,

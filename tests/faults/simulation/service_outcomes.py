@@ -16,6 +16,7 @@ from orderwright.infrastructure.simulator.call_types import (
 )
 from orderwright.infrastructure.simulator.ledger import iso_timestamp
 from tests.faults.simulation.edit_model import surcharge_number
+from tests.kit.checker.evidence import is_upfront
 from tests.kit.faults.service_faults import authorize_and_capture, with_behaviour
 
 if TYPE_CHECKING:
@@ -44,6 +45,8 @@ class Outcomes:
         services = self._services
         if services.faults_stopped:  # the customer has supplied a card again
             context.ledger.sql("DELETE FROM used_tokens")
+        if code := services.decline_code(body.order_id, context.key):
+            return OperationResult(status=402, body={"result": "declined", "code": code, "hard": code == "stolen_card"})
         if services.rejects("decline", context.key):
             hard = services.is_sampled(0.3, "hard", body.order_id)
             code = "stolen_card" if hard else MUST_ACT
@@ -55,7 +58,10 @@ class Outcomes:
         return replace(response, body=response.body | {"one_capture": context.behavior.one_capture})
 
     def capture(self, context: RequestContext, body: bodies.Capture) -> OperationResult:
-        response, parcel = payments.capture(context, body), context.key.partition(":")[0]
+        parcel = context.key.partition(":")[0]
+        if is_upfront(parcel) and self._services.rejects("capture", context.key):
+            return rejection("capture_declined")
+        response = payments.capture(context, body)
         if sum(transfer.key.startswith(f"{parcel}:") for transfer in self._records.captures) > 1:
             self._services.report(parcel, "is captured twice")
         return response

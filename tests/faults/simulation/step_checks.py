@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from orderwright import StepOrder
@@ -27,7 +28,7 @@ class StepChecker:
         self.orders: dict[str, StepModel] = defaultdict(StepModel)
         self._rows: list[Row] = []
         self._received: dict[str, StepOrder] = {}
-        self._started: set[str] = set()
+        self._started: dict[str, datetime] = {}
         self._called: set[tuple[str, str]] = set()
         self._running: list[tuple[str, Worker, int, int]] = []
 
@@ -47,7 +48,7 @@ class StepChecker:
             if (event := Event(**self._rows[-1])).category != "stock":
                 self._check_result(event)
                 if event.type == "CustomStepStarted":
-                    self._started.add(event.data["key"])
+                    self._started[event.data["key"]] = recorded.event.at
                 self.orders[event.order_id].apply(event)
                 changed[event.order_id] = None
         with_jobs = {row.key.order_id for row in self._world.database.store._work.rows()}
@@ -88,6 +89,15 @@ class StepChecker:
             yield
         finally:
             self._running.remove(call)
+
+    def check_reminder(self, name: str, order: StepOrder, key: str) -> None:
+        """Check that a reminder belongs to a recorded start of the step, and is due."""
+        start, _, number = key.rpartition(":remind:")
+        delay_s = self.orders[order.order_id].planned[name]["remind_after_s"][int(number) - 1]
+        if start not in self._started:
+            self._world.oracle.report(key, "`remind` does not have the key of a recorded start")
+        elif self._world.database.time() < self._started[start] + timedelta(seconds=delay_s):
+            self._world.oracle.report(key, "`remind` is called early")
 
     def _call_problems(self, name: str, action: str, order: StepOrder, key: str, *, has_lease: bool) -> Iterator[str]:
         run = self.orders[order.order_id].run(name, order.parcel or 0)

@@ -4,6 +4,8 @@ from dataclasses import replace
 from random import Random
 from typing import get_args
 
+from msgspec import structs
+
 from orderwright.domain.custom_steps.events import PlannedStep, Point, TimeoutAction
 from tests.faults.simulation.scenario import Scenario, plan_of, scenario_for
 from tests.faults.simulation.seeded_random import seeded_rng
@@ -25,7 +27,15 @@ def scenario_with_steps(seed: int) -> Scenario:
         kinds.pop("address change", None)
     plan = sorted((*scenario.plan, *plan_of(rng, scenario.fault_phase_s, kinds)), key=lambda fault: fault.at)
     steps = tuple(_random_step(f"s{number}", rng) for number in range(rng.randint(1, 4)))
+    steps = tuple(_with_notices(step, seeded_rng(seed, "notices", step.name)) for step in steps)
     return replace(scenario, orders=scenario.orders[:MAX_ORDERS], plan=tuple(plan), custom_steps=steps)
+
+
+def _with_notices(step: PlannedStep, rng: Random) -> PlannedStep:
+    """Give some steps reminders, and let the refusal of some cancel the order."""
+    delays = tuple(delay for delay in rng.choice([(), (), (1,), (2, 4, 30)]) if delay < (step.timeout_s or 3600))
+    cancels = step.before != "close" and rng.random() < 0.3
+    return structs.replace(step, remind_after_s=delays, on_refused="cancel" if cancels else "hold")
 
 
 def _random_step(name: str, rng: Random) -> PlannedStep:

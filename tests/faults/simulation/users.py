@@ -28,6 +28,7 @@ from orderwright.infrastructure.messaging.wakeups import WakeUps
 from orderwright.models import BundleComponent
 from tests.faults.simulation.database import Connection, Killed
 from tests.faults.simulation.seeded_random import seeded_rng
+from tests.faults.simulation.term_scenarios import terms_of
 from tests.kit.orders import as_submission, order_document
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ HOLDERS = ("legal", "export")
 """The users who give their holds a name, which is the same as the user's."""
 
 
-def submission(seed: int, number: int, bundle_share: float = 0.0) -> OrderSubmission:
+def submission(seed: int, number: int, bundle_share: float = 0.0, **terms: object) -> OrderSubmission:
     """Generate the order for a seed and order number."""
     rng = seeded_rng(seed, "order", number)
     lines = [
@@ -63,7 +64,7 @@ def submission(seed: int, number: int, bundle_share: float = 0.0) -> OrderSubmis
         token=f"tok_{number}",
         shipping_policy=rng.choice(POLICIES),
     )
-    return as_submission(document)
+    return as_submission(document | {"payment": document["payment"] | terms})
 
 
 class Users:
@@ -95,7 +96,8 @@ class Users:
 
     def submit(self, number: int) -> None:
         """Submit an order until it is acknowledged, sometimes with duplicates."""
-        order = submission(self._world.scenario.seed, number, self._world.scenario.bundle_share)
+        scenario = self._world.scenario
+        order = submission(scenario.seed, number, scenario.bundle_share, **terms_of(scenario, f"o{number}"))
         if self._world.scenario.bundle_share:
             self._set_recipes(number)
         self._world.oracle.attempted.add(order.order_id)

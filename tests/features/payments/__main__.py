@@ -17,6 +17,7 @@ parser.add_argument("--seed", type=int, default=0, help="the first seed")
 parser.add_argument("--count", type=int, default=1000, help="the number of seeds")
 parser.add_argument("--edits", action="store_true", help="add order edits to the histories")
 parser.add_argument("--clerk", action="store_true", help="add a clerk who follows the needs-attention list")
+parser.add_argument("--terms", action="store_true", help="add an immediate capture or scheduled retries")
 parser.add_argument("--accounts", action="store_true", help="use the model with cash on delivery and invoices")
 arguments = parser.parse_args()
 logging.getLogger("orderwright").setLevel(logging.CRITICAL)
@@ -30,7 +31,7 @@ else:
         if arguments.accounts:
             history = generate_account(seed)
         else:
-            history = generate(seed, edits=arguments.edits, clerk=arguments.clerk)
+            history = generate(seed, edits=arguments.edits, clerk=arguments.clerk, terms=arguments.terms)
         if violation(history, run):
             failed += 1
             if failed <= MAX_SHRUNK:

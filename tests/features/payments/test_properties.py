@@ -1,16 +1,21 @@
 """Test that the payment invariants hold for random action sequences, and that the sequences detect injected bugs."""
 
+from datetime import timedelta
+
 import pytest
 from msgspec.structs import replace
 
 from orderwright.application.back_office.payments import commands
+from orderwright.application.pipeline.projections import money_movements, order_summary
 from orderwright.domain.process import steps
 from orderwright.domain.process.accounts import capture_amounts
 from orderwright.domain.process.accounts.balance import balance
 from orderwright.domain.process.attention import order_problems
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import fraud_alerts, sync
+from orderwright.domain.process.payments import fraud_alerts, retries, sync
+from orderwright.domain.process.payments import steps as payment_steps
 from orderwright.domain.process.payments.refunds import begin_refund
+from orderwright.domain.process.scheduling import orders as order_scheduling
 from orderwright.domain.process.scheduling import payments as payment_scheduling
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.kit.parameters import slow_after
@@ -184,7 +189,9 @@ EDIT_BUGS = {
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
     for seed in range(first, first + BATCH_SIZE):
-        history = "bundle " * (seed % 4 == 0) + generate(seed, edits=seed % 3 == 0, clerk=seed % 5 < 3)
+        history = "bundle " * (seed % 4 == 0) + generate(
+            seed, edits=seed % 3 == 0, clerk=seed % 5 < 3, terms=seed % 7 < 2
+        )
         if message := violation(history):
             pytest.fail(f"{message}\nTrace it with: python -m tests.features.payments '{shrink(history)}'")
 
@@ -322,6 +329,66 @@ def test_the_properties_catch_a_seeded_bug_in_a_refused_edit(kind, expected, mod
     run(history := f"manual: submit; edit add {kind} too_little")
     monkeypatch.setattr(module, attribute, mutate(getattr(module, attribute)))
     assert violation(history).startswith(expected)
+
+
+def an_hour_earlier(retry_times):
+    return lambda view: [at - timedelta(hours=1) for at in retry_times(view)]
+
+
+def ignoring_a_stop(next_retry):
+    return lambda view, hold: next_retry(replace(view, order=replace(view.order, has_stopped_retries=False)), hold)
+
+
+DECLINED = "stored retry_days: card empty; submit"
+# A history, the start of the violation, and the patches.
+TERM_BUGS = {
+    "a retry comes early": (
+        f"{DECLINED}; wait 1430",
+        "terms: the retry",
+        [(retries, "retry_times", an_hour_earlier)],
+    ),
+    "a retry follows a stop": (
+        f"{DECLINED}; stop_retries; wait 1441",
+        "terms: the retry",
+        [(retries, "next_retry", ignoring_a_stop)],
+    ),
+    "the allocation precedes the capture": (
+        "stored immediate: submit",
+        "terms: is allocated",
+        [(order_scheduling, "awaits_upfront_capture", returns(False))],
+    ),
+    "a preorder is captured before its date": (
+        "manual immediate preorder: submit",
+        "terms: the upfront capture",
+        [(order_scheduling.timing, "release_date", returns(None)), (payment_steps, "release_date", returns(None))],
+    ),
+    "a page omits a routine capture": (
+        "manual: submit; ship",
+        "movements",
+        [(money_movements, "routine_movement", returns(None))],
+    ),
+    "the summary counts a prepayment twice": (
+        "automatic: submit; ship",
+        "summary",
+        [(order_summary, "_start_charging", lambda _: lambda row: setattr(row, "captured", 2 * row.captured))],
+    ),
+}
+
+
+@pytest.mark.night
+@pytest.mark.parametrize("name", TERM_BUGS)
+def test_the_properties_catch_a_seeded_bug_in_the_terms_or_the_projections(name, monkeypatch):
+    history, expected, patches = TERM_BUGS[name]
+    run(history)
+    for module, attribute, mutate in patches:
+        monkeypatch.setattr(module, attribute, mutate(getattr(module, attribute)))
+    assert violation(history).startswith(expected)
+
+
+def test_a_declined_card_is_charged_in_full_at_the_first_retry_that_succeeds():
+    scenario = run("stored immediate retry_days: card empty; submit; wait 1441; card good; wait 2900", finish=False)
+    assert scenario.view.payment.authorizations == 3
+    assert scenario.oracle.captures().total() == scenario.oracle.total
 
 
 @pytest.mark.parametrize("poll", ["", "poll"], ids=["appeal unseen", "appeal seen"])

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 
-from tests.kit.checker.evidence import Event, Evidence, split_fulfillment
+from tests.kit.checker.evidence import Event, Evidence, is_upfront, split_fulfillment
 from tests.kit.checker.reference_model import OrderModel, by_line, parcel_kind
 from tests.kit.checker.restores import recovered_positions
 from tests.kit.checker.verdict import Findings
@@ -146,6 +146,9 @@ def _requires_stock_and_label(event: Event, model: OrderModel, positions: Positi
 
 def _requires_handover(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     fulfillment_id = str(event.data["fulfillment_id"])
+    if is_upfront(fulfillment_id):  # K10 checks that it precedes the allocation
+        yield from _requires_active_order(event, model, positions) if event.type == "CaptureStarted" else ()
+        return
     if fulfillment_id == f"{model.order_id}+0" and model.placed["payment_token"].startswith(PREPAID_PREFIXES):
         return  # the checkout has captured this money, and no parcel has used it
     unplanned = ("SentAnyway", _subject(event)) if event.category == "stock" else ("ShipmentAccepted", fulfillment_id)

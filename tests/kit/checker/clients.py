@@ -18,7 +18,7 @@ EVENTS_BY_ACTION = {
     "discard": ("StepDiscarded", "MessageDiscarded"),
     "restore": ("StepRestored", "MessageRestored"),
 }
-SYSTEM_ACTORS = {"timer", "payment", "backorder", "risk", "carrier", "stock", "warehouse"}
+SYSTEM_ACTORS = {"timer", "payment", "backorder", "risk", "carrier", "stock", "warehouse", "step"}
 
 
 def clients_read_their_writes(evidence: Evidence) -> Findings:

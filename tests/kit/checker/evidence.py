@@ -73,6 +73,11 @@ def surcharge_of(key: str) -> int:
     return int(match[1]) if match else 0
 
 
+def is_upfront(fulfillment_id: str) -> bool:
+    """Return whether the ID names the capture of a whole order before its allocation, and so no parcel."""
+    return fulfillment_id.endswith("+e0+0")
+
+
 def split_fulfillment(fulfillment_id: str) -> tuple[str, int]:
     """Split a fulfillment ID into the order ID and the parcel number, which is 0 if absent."""
     match = _FULFILLMENT.fullmatch(fulfillment_id)

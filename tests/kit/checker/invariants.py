@@ -17,6 +17,7 @@ from tests.kit.checker import (
     label_files,
     leases,
     logs_and_resources,
+    order_terms,
     payments,
     personal_data,
     progress,
@@ -91,7 +92,9 @@ def _payment_and_stock_invariants(expect: Expect) -> list[Invariant]:
         inventory.short_picks_are_written_off,
         inventory.departures_are_deducted_once,
     )
-    captures = _combine(payments.captures_are_exact, payments.authorizations_match_events)
+    captures = _combine(
+        payments.captures_are_exact, payments.authorizations_match_events, order_terms.upfront_captures_come_first
+    )
     return [
         Invariant("K10", "each shipped parcel is captured once, for the right amount", captures),
         Invariant("K11", "ledger totals equal event totals", sums),
@@ -111,6 +114,7 @@ def _operational_invariants(expect: Expect) -> list[Invariant]:
     def with_limits(check: Callable[[Evidence, Expect], Findings]) -> Callable[[Evidence], Findings]:
         return partial(_check_with, check, expect)
 
+    timing = _combine(with_limits(timers.timers_fire_once_in_time), order_terms.retries_follow_the_schedule)
     return [
         Invariant("K16", "every read model matches its events", read_models.read_models_match_events),
         Invariant(
@@ -124,7 +128,7 @@ def _operational_invariants(expect: Expect) -> list[Invariant]:
         Invariant("K23", "retries are bounded and jittered", with_limits(dead_letters.retries_are_bounded)),
         Invariant("K24", "only the lease owner writes", with_limits(leases.writes_are_fenced)),
         Invariant("K25", "open circuit breakers block calls", with_limits(circuit_breakers.breakers_block_calls)),
-        Invariant("K26", "timers fire once and on time", with_limits(timers.timers_fire_once_in_time)),
+        Invariant("K26", "timers fire once and on time", timing),
         Invariant("K27", "clients read their own writes", clients.clients_read_their_writes),
         Invariant("K28", "reads are monotonic", clients.reads_are_monotonic),
         Invariant("K29", "settings are linearizable", settings.settings_are_linearizable),

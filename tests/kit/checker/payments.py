@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 
-from tests.kit.checker.evidence import Event, Evidence, Row, surcharge_of
+from tests.kit.checker.evidence import Event, Evidence, Row, is_upfront, surcharge_of
 from tests.kit.checker.reference_model import OrderModel, by_line, fold
 from tests.kit.checker.restores import is_among, lost_calls, lost_events, lost_voids
 from tests.kit.checker.verdict import Findings
@@ -23,7 +23,7 @@ def captures_are_exact(evidence: Evidence) -> Findings:
     for (order_id, parcel), rows in at_gateway.items():
         if len(rows) > 1:
             yield parcel, f"was captured {len(rows)} times at the gateway: {[row['reference'] for row in rows]}"
-        if parcel not in {
+        if not is_upfront(parcel) and parcel not in {
             shipped.fulfillment_id for shipped in models.get(order_id, OrderModel(order_id)).shipped_parcels()
         }:
             yield parcel, "was captured, but not handed over"
@@ -99,12 +99,14 @@ def _unapproved_edits(order_id: str, events: Sequence[Event]) -> Findings:
 def _check_amounts(order_id: str, events: Sequence[Event], lost: Collection[int]) -> Findings:
     """Check that each capture equals the price of its units, plus shipping for the first, in the order's currency.
 
-    A capture that a restore had lost pays for the next parcels.
+    The upfront capture, or one that a restore had lost, pays for the next parcels.
     """
     model, paid, credit = OrderModel(order_id), list[str](), 0
     for event in events:
         model.apply(event)
-        credit += event.data["amount"]["amount"] if event.position in lost else 0
+        if event.position in lost or _is_upfront_capture(event):
+            credit += event.data["amount"]["amount"]
+            continue
         if event.type == "ParcelSettled":
             paid.append(event.data["fulfillment_id"])
         if event.type != "Captured":
@@ -124,13 +126,13 @@ def _check_edited_amounts(order_id: str, events: Sequence[Event], lost: Collecti
     The payment for an edit counts once the edit is applied, or if a restore has lost the edit.
     """
     model, paid, collected, credit, usable = OrderModel(order_id), set[str](), 0, 0, 0
-    counted: set[str] = set()
+    counted = {f"{order_id}+e0+0"}
     for event in events:
         model.apply(event)
         data = event.data
         if event.type == "OrderEdited" or (event.type == "EditRefused" and data["reason"] == "lost"):
             counted.add(f"{order_id}+s{data['number']}+0")
-        elif event.position in lost:
+        elif event.position in lost or _is_upfront_capture(event):
             credit += data["amount"]["amount"]
         elif event.type == "RefundPromised" and data["reason"] == "not_sent":
             credit -= sum(s["amount"]["amount"] for s in data["shares"] if s["fulfillment_id"] in counted)
@@ -143,6 +145,10 @@ def _check_edited_amounts(order_id: str, events: Sequence[Event], lost: Collecti
             if event.type == "Captured" and data["amount"] != due:
                 yield data["fulfillment_id"], f"costs {due}, but {data['amount']} was captured"
             collected += data["amount"]["amount"]
+
+
+def _is_upfront_capture(event: Event) -> bool:
+    return event.type == "Captured" and is_upfront(event.data["fulfillment_id"])
 
 
 def authorizations_match_events(evidence: Evidence) -> Findings:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.kit.checker.evidence import Event, Row, parse_timestamp, split_fulfillment
+from tests.kit.checker.evidence import Event, Row, is_upfront, parse_timestamp, split_fulfillment
 
 SHIPPED_STATES = ("handed_over", "delivered", "lost", "returned")
 
@@ -490,7 +490,10 @@ def _external_refund_failed(model: OrderModel, event: Event) -> None:
 
 
 def _capture_failed(model: OrderModel, event: Event) -> None:
-    model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]].money = "unpaid"
+    if is_upfront(event.data["fulfillment_id"]):
+        model.declined = True
+    else:
+        model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]].money = "unpaid"
     model.unknown = False
 
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from tests.kit.checker.clients import SYSTEM_ACTORS
 from tests.kit.checker.custom_step_model import step_violations
-from tests.kit.checker.evidence import Event, parse_timestamp
+from tests.kit.checker.evidence import Event, is_upfront, parse_timestamp
 from tests.kit.checker.reference_model import parcel_kind
 
 Table = dict[tuple[str, str], str]
@@ -543,6 +543,8 @@ def _early_reauthorizations(events: Sequence[Event]) -> Iterator[str]:
                 held, may_replace = event.data["amount"]["amount"], False
             case "Captured":
                 held -= event.data["amount"]["amount"]
+            case "CaptureFailed" if is_upfront(event.data["fulfillment_id"]):
+                may_replace = True
             case "AuthorizationExpiring":
                 may_replace = True
             case "Voided" | "VoidFailed" | "VoidedExternally":

@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 
 from tests.kit.checker.evidence import Event, Evidence, parse_timestamp
 from tests.kit.checker.expect import Expect
+from tests.kit.checker.order_terms import RetrySchedule
 from tests.kit.checker.verdict import Findings
 
 MAX_SKEW = timedelta(seconds=60)
@@ -12,12 +13,8 @@ POLLED_EVENTS = {"Delivered", "Undelivered"}
 
 
 def timers_fire_once_in_time(evidence: Evidence, expect: Expect) -> Findings:
-    for stream, events in evidence.streams.items():
-        if stream.startswith("order-"):
-            yield from (
-                (stream.removeprefix("order-"), problem)
-                for problem in _hold_timer_problems(events, evidence.snapshot_time, expect)
-            )
+    for order_id, events in evidence.orders.items():
+        yield from ((order_id, problem) for problem in _hold_timer_problems(events, evidence.snapshot_time, expect))
     for event in evidence.events:
         timestamp = event.data.get("at") or event.data.get("placed_at")
         ahead = parse_timestamp(timestamp) - parse_timestamp(event.recorded_at) if timestamp else timedelta(0)
@@ -29,19 +26,24 @@ def _hold_timer_problems(events: list[Event], now: datetime, expect: Expect) -> 
     """Return the timer violations for one order's holds."""
     problems: list[str] = []
     due: dict[str, datetime] = {}
-    fired = 0
+    schedule, deadline = RetrySchedule(), None
     for event in events:
+        schedule.apply(event)
         at, data = parse_timestamp(event.recorded_at), event.data
         match event.type:
+            case "HoldPlaced" if data["until"] and data["by"] == "payment" and (retry := schedule.next_retry()):
+                due["AWAITING_PAYMENT"], deadline = retry, parse_timestamp(data["until"])
+            case "PaymentRetriesStopped" if deadline and "AWAITING_PAYMENT" in due:
+                due["AWAITING_PAYMENT"] = deadline
             case "HoldPlaced" if data["until"]:
+                deadline = None if data["by"] == "payment" else deadline
                 due[data.get("name") or data["reason"]] = parse_timestamp(data["until"])
             case "HoldReleased" if data["by"] != "timer":
                 due.pop(data.get("name") or data["reason"], None)
             case "CancellationRequested" | "HoldReleased" if data["by"] == "timer":
-                fired += 1
                 problems += _firing_problems(at, min(due.values(), default=None), expect)
                 due.clear()
-            case "CancellationRequested" | "OrderClosed":
+            case "CancellationRequested" | "OrderClosed" if not data.get("units"):  # a partial one keeps the holds
                 due.clear()
             case _:
                 pass

@@ -85,6 +85,19 @@ REFUND_CHOICES = {
     "refund_by_mistake": 1,
 }
 DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
+TERMS = {"immediate": 3, "retry_days": 1, "immediate retry_days": 2}
+RETRIES = {
+    "wait 1430": 3,
+    "wait 1441": 4,
+    "wait 2900": 3,
+    "wait 6000": 1,
+    "retry": 3,
+    "lag retry": 1,
+    "stop_retries": 1,
+    "card good": 3,
+    "card stolen": 1,
+    "lose_response": 1,
+}
 ACCOUNT_OPTIONS = (
     {"cash": 6, "invoice": 3, "transfer": 1, "paypal": 2, "prepaid": 2, "card": 2},
     {"": 3, "gift_card": 1, "large_gift_card": 1},
@@ -128,8 +141,8 @@ ACCOUNT_REFUNDS = {
 }
 
 
-def generate(seed, *, edits=False, clerk=False):
-    """Return a history. With `edits`, it is the same one with order edits added, and likewise with `clerk`."""
+def generate(seed, *, edits=False, clerk=False, terms=False):
+    """Return a history. With `edits`, it is the same one with order edits added, and likewise with the others."""
     rng = Random(seed)
 
     def pick(weights):
@@ -173,6 +186,7 @@ def generate(seed, *, edits=False, clerk=False):
         for _ in range(rng.randrange(3)):
             actions.insert(rng.randint(len(before) + 1, len(actions)), f"clerk {rng.randrange(4)}")
     _insert_refund_choices(actions, Random(f"refunds {seed}"))
+    options = _add_terms(options, actions, Random(f"terms {seed}")) if terms else options
     return _format(options, actions)
 
 
@@ -238,6 +252,21 @@ def shrink(history, run=run):
                 if violation(_format(options, actions), run).partition(":")[0] != name:
                     words.insert(index, word)
     return previous
+
+
+def _add_terms(options, actions, rng):
+    """Return the options with payment terms. For most orders with retries, insert a declined card and its actions."""
+    terms = rng.choices(list(TERMS), list(TERMS.values()))[0].split()
+    if "retry_days" in terms and rng.random() < 0.8:
+        options = ["stored", *(option for option in options if option not in OPTIONS[0])]
+        index = next(index for index, action in enumerate(actions) if action.endswith("submit")) + 1
+        for name in rng.choices(list(RETRIES), list(RETRIES.values()), k=rng.randint(1, 7)):
+            actions.insert(index, name)
+            index += rng.choice([1, 1, 1, 2])
+        actions.insert(0, "card empty")
+    elif "automatic" in options and rng.random() < 0.7:  # a prepaid order needs no capture
+        options = [rng.choice(["manual", "stored"]) if option == "automatic" else option for option in options]
+    return [*options, *terms]
 
 
 def _insert_lost_parcel(actions, rng):
