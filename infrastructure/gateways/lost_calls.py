@@ -149,7 +149,9 @@ class _Search:
             self._find_refunds(sorted(captures), "")  # only an edit or the checkout was paid
         self._name_refunded_checkouts()
         refunded = [call.payment for call in self._checkout_refunds() if call.payment]
-        references = tuple(dict.fromkeys([*self._references(), *refunded])) if request.read_payments else ()
+        references = (
+            tuple(dict.fromkeys([*self._references(with_unknown=True), *refunded])) if request.read_payments else ()
+        )
         read = outside.ReadPayments(order_id=request.order_id, references=references)
         return LostCalls(
             restored_at=request.restored_at,
@@ -181,13 +183,13 @@ class _Search:
 
     # --- payments ---
 
-    def _references(self) -> tuple[str, ...]:
-        """Return the references of the recorded and the lost authorizations."""
+    def _references(self, *, with_unknown: bool = False) -> tuple[str, ...]:
+        """Return the references of the recorded and the lost authorizations. An unknown one may be of a new token."""
         found = [
             call.answer.reference
             for key, call in self.calls.items()
             if ":auth:" in key and isinstance(call.answer, outside.PaymentAuthorized | outside.PaymentCaptured)
-            if not (call.other_payment or edit_of(call))
+            if not edit_of(call) and (with_unknown or not call.other_payment)
         ]
         return tuple(dict.fromkeys([*self.request.payments, *found]))
 

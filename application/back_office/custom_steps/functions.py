@@ -7,7 +7,7 @@ from orderwright.application.back_office.custom_steps.definition import CustomSt
 from orderwright.application.back_office.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.support.user_calls.calls import call_user_code
 from orderwright.application.support.user_calls.failures import type_and_location
-from orderwright.domain.errors import ConditionFailed, Poison, Transient
+from orderwright.domain.errors import ConditionFailed, Transient, adapter_code
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import StepSubject
 from orderwright.domain.outside_text import quote, with_code
@@ -44,5 +44,4 @@ def call_function(
 
 
 def _describe(error: Exception) -> str:
-    code = str(error.code) if isinstance(error, Transient | Poison) else ""
-    return f"{type_and_location(error)}: {with_code(code, quote(str(error)))}"
+    return f"{type_and_location(error)}: {with_code(adapter_code(error), quote(str(error)))}"

@@ -109,8 +109,8 @@ def _code(text: str, texts: list[str]) -> str:
 def _clean_error(error: Exception, texts: list[str]) -> Exception:
     """Return an error that the worker classifies like `error`. Of an error from other code, only its code is kept."""
     own, quoted = split_quote(str(error)) if _is_own(error) else (PLACEHOLDER, str(error))
-    if not _is_own(error) and isinstance(error, errors.Transient | errors.Poison) and error.code:
-        own = with_code(_code(str(error.code), texts), own)
+    if not _is_own(error) and (code := errors.adapter_code(error)):
+        own = with_code(_code(code, texts), own)
     elif not quoted:
         return error
     texts.append(quoted)
