@@ -19,6 +19,7 @@ pytestmark = pytest.mark.xdist_group("node")
 # The names that a page's examples take from the reader's own program.
 CONTEXT = {
     "docs/how-to/outgoing-webhooks.md": "csrf_exempt = settings = HttpResponse = Order = cast(Any, 0)\n",
+    "docs/how-to/move-from-another-system.md": "from orderwright import Client\nclient = Client.connect()\n",
     "docs/how-to/own-storefront.md": "from orderwright import Client\nclient = Client.connect()\n",
     "docs/how-to/python-client.md": "import pytest\n",
     "docs/how-to/submit-orders.md": "connection = basket_id = cast(Any, 0)\norder: dict[str, Any] = {}\n",

@@ -11,12 +11,13 @@ from tests.kit.waiting import await_that
 PAGE = Page("docs/how-to/event-feed.md")
 FIRST = Page("examples/daily_revenue.py").text
 SECOND = FIRST.replace("version = 1", "version = 2").replace("net=captured", "net=2 * captured")
+CAPTURE = make_event(events.CapturedExternally, payment="pi_1", amount=events.Money(amount=5, currency="EUR"))
 SAME_VERSION = FIRST.replace("net=captured", "net=3 * captured")
 
 
 def test_the_same_commands_install_change_and_roll_back_a_projection(database, tmp_path):
     migrate, replay = (PAGE.span(f"orderwright {start}").split()[1:] for start in ("migrate up", "replay --changed"))
-    store_events(database, [("payment-1", make_event(events.Captured, amount=events.Money(amount=5, currency="EUR")))])
+    store_events(database, [("payment-1", CAPTURE)])
     PAGE.write_files(tmp_path)
     program = Program(tmp_path, {"DATABASE_URL": database})
 
@@ -43,7 +44,7 @@ def test_the_same_commands_install_change_and_roll_back_a_projection(database, t
 
 
 def test_status_tells_a_failed_rebuild_from_a_killed_and_a_running_one(database, tmp_path):
-    store_events(database, [("payment-1", make_event(events.Captured, amount=events.Money(amount=5, currency="EUR")))])
+    store_events(database, [("payment-1", CAPTURE)])
     PAGE.write_files(tmp_path)
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_TEST_MODE": "1"})
     assert program.call("replay", "daily_revenue").code == 0
