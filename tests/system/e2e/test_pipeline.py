@@ -80,7 +80,7 @@ def test_missing_jobs_are_detected_and_rebuilt(program: Program, database: str, 
     assert (audit.code, len(audit.json())) == (1, 699)
     assert "P26" in [entry["promise"] for entry in program.call("doctor", "--json").json() if entry["state"] == "fail"]
     rebuilt = program.call("jobs", "rebuild", "--json")
-    assert rebuilt.json() == {"orders": 700, "wanted": 700, "missing": 699}
+    assert rebuilt.json() == {"orders": 700, "wanted": 700, "missing": 699, "reservations": 0}
     assert program.call("jobs", "audit").code == 0
 
 
