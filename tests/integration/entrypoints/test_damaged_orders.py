@@ -196,7 +196,7 @@ def commands(group=COMMAND, prefix=""):
 
 
 def requests(templates):
-    values = {"number": 1, "dead_letter_id": 1, "sku": "cup", "shop": "web", "shop_order_id": 1}
+    values = {"number": 1, "dead_letter_id": 1, "sku": "cup", "shop": "web", "shop_order_id": 1, "reference": "K-1"}
     return dict.fromkeys(
         text.format(order_id=name, **values) for text in templates for name in ("fine-closed", "bad-closed")
     )

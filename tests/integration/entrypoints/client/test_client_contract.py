@@ -257,7 +257,9 @@ def test_backorders_reduce_the_available_stock_but_not_below_zero(client, shop, 
     client.execute(commands.ReceiveDelivery("d1", [("MAIN", "cup", 1), ("WEST", "cup", 5)]))
     catch_up(database)
     for backordered, total in [(3, 3), (9, 0)]:
-        shop.store.sql(f"UPDATE stock_levels_v1 SET backordered = {backordered} WHERE warehouse = 'MAIN'")
+        shop.store.sql(
+            f"UPDATE stock_levels_v1 SET backordered = {backordered}, available = 0 WHERE warehouse = 'MAIN'"
+        )
         stock = client.get_stock("cup")
         assert (stock.available, [level.available for level in stock.warehouses]) == (total, [0, 5])
     assert client.call("list_stock").items == stock.warehouses

@@ -123,6 +123,7 @@ TESTED_WITH_THEIR_FEATURE = {
     *("collect", "release", "decide_refund", "resolve_replacement", "record_payments", "overdue_parcels"),
     *("collected", "move_parcel", "tracking_file", "receive", "adjust", "count", "transfer", "cancel_incoming"),
     *("departure_answers", "goods_left", "accept_shop_lines", "restock_shop_order"),
+    *("release_reservation", "retry_payment", "stop_retries"),
 }
 """The forms of stock, batches, connected shops and failed payments, which the tests of those features submit."""
 

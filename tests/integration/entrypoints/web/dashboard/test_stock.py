@@ -233,4 +233,4 @@ def test_a_variation_without_units_of_its_own_names_its_parent(shop, database, s
     catch_up(database)
     page = text(staff.get("/stock"))
     assert "red north Uses the stock of cup" in page
-    assert "blue north 2 0 0 2" in page
+    assert "blue north 2 0 0 0 2" in page
