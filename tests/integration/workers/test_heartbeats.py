@@ -18,6 +18,8 @@ from tests.kit.waiting import await_that
 class UnavailableStore:
     """Store whose every method raises `StoreUnavailable`."""
 
+    seconds_until_expiry = None
+
     def __getattr__(self, name: str) -> Callable[..., Any]:
         def call(*_: object, **__: object) -> Any:
             raise StoreUnavailable("away")

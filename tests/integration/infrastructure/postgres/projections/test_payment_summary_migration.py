@@ -43,7 +43,7 @@ def test_the_projector_recomputes_every_summary_after_the_balance_columns_are_ad
     shop.run_until_idle()
     store_events(database, shop.appended)
     catch_up(database)
-    rows = "SELECT s.*, c.orders FROM order_summary_v1 s JOIN pipeline_counts_v1 c USING (stage)"
+    rows = "SELECT to_jsonb(s), c.orders FROM order_summary_v1 s JOIN pipeline_counts_v1 c USING (stage)"
     with psycopg.connect(database, autocommit=True) as connection:
         [expected] = connection.execute(rows).fetchall()
         connection.execute(
