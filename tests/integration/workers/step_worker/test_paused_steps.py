@@ -55,7 +55,7 @@ def test_step_resumes_after_settings_change(shop: PostgresPipeline) -> None:
 def test_the_relay_sleeps_while_only_paused_jobs_are_due(shop: PostgresPipeline) -> None:
     shop.place("o1")
     expedite_runs(shop)
-    store = Mock(wraps=shop.store)
+    store = Mock(wraps=shop.store, seconds_until_expiry=None)
     wakeups: list[tuple[str, str]] = []
     relay = Relay(store, wakeups.extend, lambda _step: None, listener=SilentAppendListener(), clock=lambda: 0.0)
     relay.pause(frozenset({Step.RISK}))

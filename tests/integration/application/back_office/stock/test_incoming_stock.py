@@ -69,7 +69,7 @@ def test_expected_units_are_not_allocated(shop):
     drive(shop, lambda: shop.stock().backordered, wake_ready_jobs=True)
     assert (shop.stock().allocated, shop.stock().available()) == (0, -3)
     shop.receive("cup", 7)
-    with pytest.raises(CommandRefused, match="7 are on hand, and 4 of them are not needed"):
+    with pytest.raises(CommandRefused, match="7 are on hand, and 4 of them are not reserved or needed"):
         do(shop, TRANSFER)
 
 
