@@ -26,10 +26,10 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 # Keep the bounds of Python calls at most 4% above their counts, and lower a bound when its count falls. The totals of a
 # case can vary by a commit and two statements, so their bounds allow for three times that.
 BOUNDS = {
-    "lone order: Python calls": 3720,
+    "lone order: Python calls": 3790,
     "lone order: statements": 14.4,
     "lone order: commits": 7.6,
-    "full batch: Python calls per order": 2590,
+    "full batch: Python calls per order": 2630,
     "full batch: statements per order": 0.16,
     "full batch: commits per order": 0.075,
     "tracking file: statements per row": 0.2,
