@@ -41,9 +41,9 @@ class RetryPayment(OrderCommand):
             raise CommandRefused("the order is not on hold for a declined payment")
         if not retries.can_retry(view):
             code = view.payment.decline_codes[view.payment.authorizations]
-            raise CommandRefused(f"this decline ({code}) cannot be retried; the customer must pay another way")
+            raise CommandRefused(f"this decline ({code}) cannot be retried; see what the order's hold advises")
         if len(view.order.holds) > 1:
-            raise CommandRefused("the order has another hold; release that first")
+            raise CommandRefused("the payment cannot be retried while the order has another hold")
         require_gateway(context, field="order_id")
         require_token(view, context)
         note = context.encrypt(view, self.note)
