@@ -8,6 +8,7 @@ from psycopg.conninfo import make_conninfo
 
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
+from orderwright.infrastructure.postgres.lock_monitor import LockMonitor
 from orderwright.infrastructure.postgres.projections import PostgresRebuild
 from orderwright.workers.projector.replay import replay
 from tests.kit.servers.postgres import PostgresServer
@@ -72,6 +73,23 @@ def test_a_migration_holds_no_table_lock_while_it_waits_for_autovacuum(dsn, tmp_
         other.execute("LOCK TABLE orders NOWAIT; INSERT INTO jobs VALUES (0)")
         other.commit()
         assert migration.result() == ["0002_change"]
+
+
+@pytest.mark.parametrize(("held", "wanted"), [("orders", "jobs"), ("jobs", "orders")])
+def test_a_retry_does_not_deadlock_with_a_report_in_either_order(dsn, held, wanted):
+    monitor = LockMonitor(lambda: migrate.connect(dsn))
+    for table in ("orders", "jobs"):
+        monitor._record(table, "AccessExclusiveLock")
+    with ThreadPoolExecutor() as pool, psycopg.connect(dsn) as runner, psycopg.connect(dsn) as report:
+        report.execute(f"SELECT FROM {held}")
+        runner.execute("SET lock_timeout = '30s'")
+        locking = pool.submit(monitor.take_locks, runner)
+        await_lock(dsn, held, "NOT granted")
+        report.execute(f"LOCK TABLE {wanted} IN ACCESS SHARE MODE NOWAIT")
+        report.commit()
+        locking.result()
+        for table in (held, wanted):
+            await_lock(dsn, table, "mode = 'AccessExclusiveLock' AND granted")
 
 
 def test_a_replay_replaces_a_table_during_its_autovacuum(database):
