@@ -2,8 +2,9 @@
 
 import signal
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from datetime import UTC, datetime, timedelta
 from threading import Barrier
 
@@ -32,18 +33,24 @@ def document(order_id, sku, quantity=1, **fields):
     return {name: value for name, value in order.items() if name != "payment"}
 
 
+def despite_overload(request):
+    """Repeat a request that the server was too busy for. The sale has more checkouts than its queue has places."""
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
+        with suppress(Transient):
+            return request()
+    return request()
+
+
 def reserve(client, reference, sku, duration=timedelta(minutes=10)):
-    """Return whether the unit was reserved. Repeat the request if the server was too busy."""
-    while True:
-        try:
-            client.execute(ReserveStock(reference, {sku: 1}, datetime.now(UTC) + duration))
-        except CommandRefused as refusal:
-            if refusal.code != "insufficient_stock":
-                raise
-            return False
-        except Transient:
-            continue
-        return True
+    """Return whether the unit was reserved."""
+    try:
+        despite_overload(lambda: client.execute(ReserveStock(reference, {sku: 1}, datetime.now(UTC) + duration)))
+    except CommandRefused as refusal:
+        if refusal.code != "insufficient_stock":
+            raise
+        return False
+    return True
 
 
 def is_listening(port):
@@ -75,7 +82,8 @@ def test_exactly_the_stock_is_sold_and_abandoned_carts_fill_a_backorder(tmp_path
             start.wait()
             if not reserve(shop, f"cart-{number}", "PHONE"):
                 return None
-            assert shop.submit(document(f"o{number}", "PHONE", reservation=f"cart-{number}")).is_reserved
+            order = document(f"o{number}", "PHONE", reservation=f"cart-{number}")
+            assert despite_overload(lambda: shop.submit(order)).is_reserved
             return f"o{number}"
 
         def sell_elsewhere(number):
