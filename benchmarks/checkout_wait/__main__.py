@@ -2,14 +2,14 @@
 
 The deployment and the orders are those of `benchmarks.peers`, with `orderwright web`. The payment gateway responds in
 300 ms, and the other services at once. A checkout submits one order through the HTTP API, and calls `wait_for` until the
-payment is authorized. Its time therefore includes the client's polling interval of 0.2 s.
+payment is authorized. The figure `commit to client` is the median time from the `Authorized` event to that call's return.
 
 Three cases time 20 checkouts without a file, and 20 during `orderwright submit`. One of those starts after each
 twentieth of the file's authorizations and captures. The file's time runs from its first stored to its last closed order.
 
 - `plain`: default settings. PGQueuer runs the same orders as one task each, and gives the file a lower priority. Each
   of its workers runs at most 100 jobs, because a priority has no effect on jobs that have already started. Its checkouts
-  use the database without an API, and poll at the same intervals.
+  use the database without an API, and wait with its `CompletionWatcher`.
 - `rates`: `rates.payment` limits the calls of the payment gateway.
 - `callbacks`: the gateway answers each authorization with `pending`, and sends a callback 300 ms later.
 
@@ -19,6 +19,8 @@ Two further cases measure the callbacks alone:
   then times the callbacks of pending payments, from the first stored to the last processed one, while the workers
   continue those orders. One set is already in the inbox, and the other arrives over eight HTTP connections.
 - `early-callback`: the callback arrives while the authorization is running. The payment needs two calls, or 0.6 s.
+
+The case `waiters` times as many single submissions from eight threads, without and beside 500 clients in `wait_for`.
 
 With `--compare`, the three cases with checkouts beside a file also run on another checkout. Every ratio is computed
 within a round.
@@ -41,7 +43,7 @@ from benchmarks.result_tables import median_and_range, ratios
 from benchmarks.saved_results import Rounds, save_results
 
 FILE_CASES = ("plain", "rates", "callbacks")
-CASES = (*FILE_CASES, "callback-rate", "early-callback")
+CASES = (*FILE_CASES, "callback-rate", "early-callback", "waiters")
 MIN_ORDERS = 20
 
 
@@ -53,6 +55,7 @@ def _runs(case: str, options: argparse.Namespace) -> dict[str, Callable[[], Figu
         "callbacks": measurements.with_callbacks,
         "callback-rate": measurements.callback_rate,
         "early-callback": measurements.early_callback,
+        "waiters": measurements.beside_waiters,
     }
     runs: dict[str, Callable[[], Figures]] = {}
     runs["orderwright"] = partial(cases[case], options.executable.absolute(), options.orders)
@@ -69,7 +72,7 @@ def _print_table(case: str, systems: Mapping[str, Rounds]) -> None:
     for figure in systems["orderwright"][0]:
         columns = [[run[figure] for run in runs] for runs in systems.values()]
         _print_row(figure, map(median_and_range, columns))
-        if len(columns) > 1 and figure in {"slowest s", "file s"}:
+        if len(columns) > 1 and figure in {"commit to client ms", "slowest s", "file s"}:
             _print_row("  orderwright / this", (median_and_range(ratios(columns[0], column)) for column in columns))
 
 

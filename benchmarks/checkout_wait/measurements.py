@@ -1,6 +1,7 @@
 """The measurements of `benchmarks.checkout_wait`. Each starts a new system, and warms its workers with a small file."""
 
 import asyncio
+import os
 import re
 import time
 from collections import defaultdict
@@ -11,12 +12,13 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from statistics import median
+from threading import Event, Thread
 from typing import Any
 
 from benchmarks.checkout import WEB, Case, api_port, send_all
 from benchmarks.checkout_wait.provider import CONNECTIONS, CallbackProvider, callback_provider, callback_request
 from benchmarks.deployed import PROCESSES, TIMEOUT_S, Deployment, Pipeline
-from benchmarks.peers.job import make_order
+from benchmarks.peers.job import make_order, submit_all
 from benchmarks.peers.measurements import Figures, check_stored
 from benchmarks.peers.systems import (
     OrderwrightSystem,
@@ -28,7 +30,6 @@ from benchmarks.peers.systems import (
     submission,
 )
 from orderwright import Client
-from orderwright.entrypoints.client.client import _poll_intervals
 from orderwright.models import Order
 from tests.kit.waiting import await_that
 
@@ -36,11 +37,15 @@ GATEWAY_MS = 300
 CHECKOUTS = 20
 CHECKOUT_INTERVAL_S = 0.13  # out of phase with every polling interval
 EARLY_CALLBACKS = 3
+WAITERS = 500
+WAITERS_PER_CLIENT = 100
 UNLIMITED_CONNECTIONS = -1
-PGQUEUER = Peer("benchmarks.peers.with_pgqueuer work whole_order", "benchmarks.peers.with_pgqueuer send", {0: 100})
+PGQUEUER = Peer(
+    "benchmarks.peers.with_pgqueuer work whole_order with_checkouts", "benchmarks.peers.with_pgqueuer send", {0: 100}
+)
 
 PAYMENT_OPERATIONS = "SELECT (SELECT count(*) FROM authorizations) + (SELECT count(*) FROM captures)"
-HAS_EVENT = "SELECT EXISTS (SELECT FROM events WHERE stream = %s AND type = %s)"
+AUTHORIZED_AT = "SELECT extract(epoch FROM recorded_at)::float FROM events WHERE stream = %s AND type = 'Authorized'"
 FILE_S = """
     SELECT extract(epoch FROM max(recorded_at) - min(recorded_at))::float FROM events
     WHERE stream = ANY (%s) AND type IN ('OrderPlaced', 'OrderClosed')"""
@@ -63,6 +68,7 @@ class Shop:
 
     system: OrderwrightSystem
     client: Client
+    connect: Callable[[], Client]
 
     def check_out(self, number: int) -> None:
         self.client.submit(submission(number))
@@ -75,16 +81,57 @@ def plain(executable: Path, orders: int) -> Figures:
 
 
 def plain_on_pgqueuer(orders: int) -> Figures:
-    with start_peer(Workload(), peer=PGQUEUER) as system, ThreadPoolExecutor(1) as sender:
+    with start_peer(Workload(), peer=PGQUEUER) as system:
         _slow_down_gateway(system)
+        client = system.start_client("check_out")
+        authorized: dict[int, Event] = {}
+
+        def read_results() -> None:
+            for line in client.stdout or ():
+                authorized[int(line)].set()
 
         def check_out(number: int) -> None:
-            sender.submit(system.send, range(number, number + 1), 1).result()  # the client takes one request at a time
-            pauses = _poll_intervals()
-            while not system.value(HAS_EVENT, f"payment-{_order_id(number)}", "Authorized"):
-                time.sleep(next(pauses))
+            assert client.stdin
+            authorized[number] = Event()
+            os.write(client.stdin.fileno(), b"%d\n" % number)
+            assert authorized[number].wait(TIMEOUT_S)
 
+        Thread(target=read_results, daemon=True).start()
         return _beside_file(system, check_out, orders)
+
+
+def beside_waiters(executable: Path, orders: int) -> Figures:
+    """Time single submissions without and with waiting clients, in turns. The workers stand still meanwhile."""
+    with _open_shop(executable) as shop, ExitStack() as stack:
+        system = shop.system
+        awaited = system.next_numbers(WAITERS)
+        system.submit_file(awaited)
+        system.wait_until_finished()
+        system.kill_workers()
+        clients = [stack.enter_context(shop.connect()) for _ in range(WAITERS // WAITERS_PER_CLIENT)]
+
+        def submissions_per_s() -> float:
+            numbers = system.next_numbers(orders)
+            return orders / _seconds(submit_all, lambda number: shop.client.submit(submission(number)), numbers, 8)
+
+        def wait(number: int) -> None:
+            def is_over(_order: Order) -> bool:
+                waiting.add(number)
+                return has_ended.is_set()
+
+            clients[number % len(clients)].wait_for(_order_id(number), is_over, timeout=TIMEOUT_S)
+
+        waiting: set[int] = set()
+        has_ended = Event()
+        before = submissions_per_s()
+        with ThreadPoolExecutor(WAITERS) as threads:
+            waits = threads.map(wait, awaited)
+            await_that(lambda: len(waiting) == WAITERS, within_s=TIMEOUT_S)
+            beside = submissions_per_s()
+            has_ended.set()
+            list(waits)
+        alone = (before + submissions_per_s()) / 2
+    return {"submissions/s": alone, "beside the waiters": beside, "beside / alone": beside / alone}
 
 
 def with_rate_limit(executable: Path, orders: int, *, per_s: int) -> Figures:
@@ -161,7 +208,8 @@ def _open_shop(executable: Path, provider: CallbackProvider | None = None, **cha
         if provider:
             provider.simulator_port = system.simulator.port
             provider.web_port = port
-        yield Shop(system, stack.enter_context(Client.connect(f"http://127.0.0.1:{port}", token=token)))
+        connect = partial(Client.connect, f"http://127.0.0.1:{port}", token=token)
+        yield Shop(system, stack.enter_context(connect()), connect)
 
 
 def _slow_down_gateway(system: System) -> None:
@@ -177,10 +225,16 @@ def _warm_up(system: System, check_out: Callable[[int], None], orders: int) -> N
 
 def _beside_file(system: System, check_out: Callable[[int], None], orders: int) -> Figures:
     _warm_up(system, check_out, orders)
+    answered_at: dict[int, float] = {}
+
+    def check_out_alone(number: int) -> None:
+        check_out(number)
+        answered_at[number] = time.time()
+
     with ThreadPoolExecutor(CHECKOUTS + 1) as threads:
         alone = []
         for number in system.next_numbers(CHECKOUTS):
-            alone.append(threads.submit(_seconds, check_out, number))
+            alone.append(threads.submit(_seconds, check_out_alone, number))
             time.sleep(CHECKOUT_INTERVAL_S)
         alone_s = [checkout.result() for checkout in alone]
         system.wait_until_finished()
@@ -202,7 +256,10 @@ def _beside_file(system: System, check_out: Callable[[int], None], orders: int) 
         beside_s = [checkout.result() for checkout in beside]
     system.wait_until_finished()
     check_stored(system)
+    delays_s = [at - system.value(AUTHORIZED_AT, f"payment-{_order_id(number)}") for number, at in answered_at.items()]
     return {
+        "commit to client ms": 1000 * median(delays_s),
+        "median s, no file": median(alone_s),
         "slowest s, no file": max(alone_s),
         "slowest s": max(beside_s),
         "median s": median(beside_s),
@@ -220,9 +277,9 @@ def _send_callbacks(pipeline: Pipeline, order_ids: list[str], *, timed: list[str
     return float(pipeline.row(CALLBACKS_PER_S, timed)[0])
 
 
-def _seconds(check_out: Callable[[int], None], number: int) -> float:
+def _seconds(function: Callable[..., object], *arguments: object) -> float:
     started = time.monotonic()
-    check_out(number)
+    function(*arguments)
     return time.monotonic() - started
 
 

@@ -213,6 +213,10 @@ class PeerSystem(System):
             environment = self._environment | {"WORKER_NAME": f"worker-{number}"}
             self._workers.append(self._stack.enter_context(peer_process(self._work, environment)).pid)
 
+    def start_client(self, function: str) -> subprocess.Popen[str]:
+        """Start a further client, which runs this function of the peer's module."""
+        return self._stack.enter_context(peer_process(f"{self._module} {function}", self._environment))
+
     def send(self, numbers: range, clients: int) -> float:
         assert self._client.stdout is not None
         print(numbers.start, numbers.stop, clients, file=self._client.stdin, flush=True)

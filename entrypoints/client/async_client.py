@@ -12,7 +12,7 @@ from orderwright.application.back_office.api.models import Order
 from orderwright.application.pipeline.feed.envelope import Envelope
 from orderwright.domain.errors import Misconfigured, Unavailable
 from orderwright.domain.event import Event
-from orderwright.entrypoints.client.client import Client, Milestone
+from orderwright.entrypoints.client.client import Client, Milestone, Pause
 from orderwright.entrypoints.client.http_transport import MAX_IDLE_CONNECTIONS
 from orderwright.entrypoints.client.pooled_calls import CallPool
 from orderwright.entrypoints.client.redirection import calling_module
@@ -41,7 +41,7 @@ class AsyncClient:
 
     Await each method, and iterate over `events` with `async for`. Up to 16 calls run at a time, on the client's own
     threads. Another call waits for a thread for at most the client's timeout, and then raises `Transient`. `wait_for`
-    and `events` need no thread between their polls. Cancelling a task does not undo a call that has started.
+    and `events` do not use those threads while they wait. Cancelling a task does not undo a call that has started.
 
     At module level, write `AsyncClient(Client.connect(lazy=True))`. The client works with any event loop.
     """
@@ -102,8 +102,8 @@ class AsyncClient:
     ) -> Order:
         """Like `Client.wait_for`. A function that is passed as `until` runs in a thread and must not be async."""
         polls = self._client._poll_order(order_id, until, timeout)
-        while not isinstance(step := await self._run(polls.__next__), Order):  # noqa: ASYNC110 - polls a server
-            await asyncio.sleep(step)
+        while not isinstance(step := await self._run(polls.__next__), Order):
+            await _pause(step)
         return step
 
     @overload
@@ -175,6 +175,17 @@ class AsyncClient:
             return await result
         finally:
             result.cancel()
+
+
+async def _pause(pause: Pause) -> None:
+    if not pause.until:
+        await asyncio.sleep(pause.seconds)
+        return
+    change = asyncio.wrap_future(pause.until)
+    try:
+        await asyncio.wait([change], timeout=pause.seconds)
+    finally:
+        change.cancel()
 
 
 def _close_abandoned(connecting: Future[Client]) -> None:

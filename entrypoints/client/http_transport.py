@@ -1,8 +1,11 @@
 """Send the Python client's requests to the HTTP API."""
 
 import time
+from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
+from contextvars import copy_context
 from ssl import SSLCertVerificationError
+from threading import Thread
 from urllib.parse import urlencode
 
 import msgspec
@@ -10,7 +13,7 @@ import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProtocolError, SSLError
 
 from orderwright.application.back_office.api.error_responses import Problem, to_error
-from orderwright.application.back_office.api.models import Document
+from orderwright.application.back_office.api.models import Document, Order
 from orderwright.application.back_office.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.back_office.api.scopes import Scope
 from orderwright.application.back_office.api.submission import MAX_REQUEST_BYTES
@@ -21,6 +24,8 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnkn
 from orderwright.domain.id_encoding import encode_id
 
 MAX_IDLE_CONNECTIONS = 16
+MAX_WATCHES = 100  # each has a thread and a socket, and macOS allows a process 256 open files
+WATCH_MARGIN_S = 2
 
 
 class HttpTransport:
@@ -33,6 +38,7 @@ class HttpTransport:
 
     def __init__(self, url: str, token: str) -> None:
         self._token = token
+        self._watches: set[Future[Order | None]] = set()
         token = token.strip()
         if not (token and token.isascii() and token.isprintable()):
             raise Misconfigured(
@@ -42,6 +48,7 @@ class HttpTransport:
             self._prefix = (urllib3.util.parse_url(url).path or "").rstrip("/").removesuffix(BASE_PATH) + BASE_PATH
             self._pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)
             self._single_use_pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)
+            self._watch_pool = urllib3.connection_from_url(url, maxsize=MAX_WATCHES, retries=False)
         except HTTPError:
             raise Misconfigured("the API URL is invalid; write it like https://orders.example.com") from None
 
@@ -57,15 +64,49 @@ class HttpTransport:
             raise RateLimited("the API token has reached its rate limit; try again later", retry_after_s=delay)
         return self._result(operation, response)
 
+    def watch(self, order_id: str, *, after: int, seconds: int) -> Future[Order | None]:
+        """Send a request that waits at the server. Its thread does not keep the program from exiting."""
+        change: Future[Order | None] = Future()
+
+        def request() -> None:
+            order = None
+            with suppress(Exception):  # the caller then reads the order, and so gets the error itself
+                response = self._watch_pool.urlopen(
+                    "GET",
+                    f"{self._prefix}/orders/{encode_id(str(order_id))}",
+                    headers=self._headers() | {"Prefer": f"wait={seconds}; after={after}"},
+                    redirect=False,
+                    timeout=urllib3.Timeout(total=seconds + WATCH_MARGIN_S),
+                )
+                order = msgspec.json.decode(response.data, type=Order)
+            self._end_watch(change, order)
+
+        self._watches.add(change)
+        if len(self._watches) <= MAX_WATCHES:
+            with suppress(RuntimeError):  # Python 3.12 starts no threads in an `atexit` handler
+                Thread(target=copy_context().run, args=[request], name="orderwright-watch", daemon=True).start()
+                return change
+        self._end_watch(change)
+        return change
+
     def close(self, timeout: float) -> None:
-        self._pool.close()
-        self._single_use_pool.close()
+        for pool in (self._pool, self._single_use_pool, self._watch_pool):
+            pool.close()
+        for change in self._watches.copy():
+            self._end_watch(change)
+
+    def _end_watch(self, change: Future[Order | None], order: Order | None = None) -> None:
+        self._watches.discard(change)
+        with suppress(InvalidStateError):  # the caller has stopped waiting
+            change.set_result(order)
+
+    def _headers(self) -> dict[str, str]:
+        return {"Authorization": f"Bearer {reload_secret(self._token).strip()}"} | trace_headers()
 
     def _send(self, operation: Operation, request: Request, key: str, deadline: float) -> urllib3.BaseHTTPResponse:
         parameters = dict(request.parameters)
         path = operation.path.format_map({name: encode_id(parameters.pop(name)) for name in operation.path_names})
-        headers = {"Authorization": f"Bearer {reload_secret(self._token).strip()}", "Content-Type": "application/json"}
-        headers |= trace_headers() | ({"Idempotency-Key": key} if key else {})
+        headers = self._headers() | {"Content-Type": "application/json"} | ({"Idempotency-Key": key} if key else {})
 
         def send(*, reuse: bool) -> urllib3.BaseHTTPResponse:
             return (self._pool if reuse else self._single_use_pool).urlopen(

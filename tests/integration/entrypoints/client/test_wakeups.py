@@ -99,9 +99,10 @@ def test_connecting_and_submitting_one_order_takes_few_round_trips(hosted_databa
             assert proxy.round_trips - per_login * proxy.accepted <= 40
 
 
-def test_wait_for_sees_a_quick_payment_and_polls_rarely_afterwards(database):
+def test_a_polling_wait_sees_a_quick_payment_and_polls_rarely_afterwards(database):
     with Client.connect(database) as client:
-        polled_at = [0, *accumulate(islice(client._poll_order("missing", "placed", 600), 70))]
+        pauses = islice(client._poll_order("missing", "placed", 600, watch=False), 70)
+        polled_at = [0, *accumulate(pause.seconds for pause in pauses)]
     assert polled_at[2] < 0.1
     assert len([at for at in polled_at if at < 1.0]) == 7
     assert len([at for at in polled_at if 20 <= at < 30]) == 10
