@@ -23,7 +23,8 @@ the first of these further limits (`bulkhead.py`, `Claims._room`):
 - A service holds at most twice as many jobs as slots remain free, so that a slow one leaves slots for the others.
 - A worker claims only once a quarter of its room is free, which saves a claim per finished call.
 - An allocation from the backlog counts as the label that follows it, so that the worker can continue with that label.
-- Beside checkout jobs, the backlog gets only eight orders of a batch, because a checkout needs several batches.
+- Beside checkout jobs, the backlog gets only eight orders of a batch, because a checkout needs several batches. While
+  a customer waits for a service's response, a batch has at most 32 of them (`ClaimedJobs.take_batch`).
 
 These rules are outside that model:
 

@@ -94,6 +94,27 @@ def test_a_full_batch_takes_four_statements(inbox: Inbox) -> None:
     assert not inbox.unprocessed()
 
 
+@pytest.mark.parametrize("names_order", [True, False])
+def test_a_checkouts_callback_passes_those_of_a_file(inbox: Inbox, names_order: bool) -> None:
+    file = [f"F{number}" for number in range(3 * BATCH_SIZE)]
+    inbox.add_pending_payments(*file, "checkout")
+    inbox.store.sql("UPDATE step_runs SET is_checkout = order_id = 'checkout'")
+    inbox.store.sql("INSERT INTO payment_bindings (payment, order_id) VALUES ('pi_1', 'checkout')")
+    inbox.table.add(*map(webhook, file))
+    by_payment = WebhookEvent(
+        service="stripe", id="evt_1", kind="payment_intent.succeeded", about="pi_1", payment="pi_1"
+    )
+    inbox.table.add(last := webhook("checkout") if names_order else by_payment)
+    assert {hook for hook, _ in inbox.table.claim(BATCH_SIZE)} == {last, *map(webhook, file[: BATCH_SIZE - 1])}
+
+
+def test_checkouts_leave_half_of_a_batch_to_older_callbacks(inbox: Inbox) -> None:
+    inbox.add_pending_payments(*(checkouts := [f"C{number}" for number in range(20)]))
+    inbox.store.sql("UPDATE step_runs SET is_checkout = true")
+    inbox.table.add(*map(webhook, [f"F{number}" for number in range(20)] + checkouts))
+    assert sorted(hook.order_id[0] for hook, _ in inbox.table.claim(10)) == list("CCCCCFFFFF")
+
+
 def test_a_poll_stores_each_page_of_events_with_one_statement(inbox: Inbox) -> None:
     events = [(inbox.store.now(), webhook(f"o{number}")) for number in range(250)]
     inbox.table.add(events[0][1])
