@@ -47,7 +47,7 @@ LABELS = {
 COMPARISONS = (
     ("per_order", "bare_read", None),
     ("per_order", "runner", None),
-    ("per_order", "bulk_loop", 1.05),
+    ("per_order", "bulk_loop", None),
     ("per_order_with_get", "per_order", 1.25),
 )
 BUILT_IN_CPU_AIM = 0.9
@@ -73,6 +73,9 @@ def compare_custom(ours: Installation, *, parts: Collection[str], orders: int, r
         if case in runs and baseline in runs:
             ratios = [ratio.cpu_s for ratio in map(_ratios, runs[case], runs[baseline])]
             _print_ratio(f"CPU time, {LABELS[case]} / {LABELS[baseline]}", ratios, aim=aim)
+    if "loop" in parts:
+        speeds = [ratio.elapsed_s for ratio in map(_ratios, runs["bulk_loop"], runs["per_order"])]
+        _print_ratio(f"elapsed time, {LABELS['bulk_loop']} / {LABELS['per_order']}", speeds)
     return {case: [{"events": events, **run._asdict()} for run in results] for case, results in runs.items()}
 
 

@@ -20,6 +20,7 @@ COLUMNS = {
 
 class PerOrder(Projection):
     name = "per_order"
+    independent_orders = True
     rows = Table(name, COLUMNS, key=["order_id"])
 
     @handles(events.OrderPlaced)

@@ -88,6 +88,10 @@ def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
     with translate_ddl_errors(), session.replay_session(dsn) as connection:
         shadow_tables.prepend_search_path(connection, shadow_tables.BUILD_SCHEMA)
         build = open_build(connection, model, "required")
+        if (stored := versions.read(connection, model.name, "build")) and len(stored.positions) > 1:
+            raise CommandRefused(
+                f"the rebuild of {model.name} was interrupted: run `orderwright replay {model.name} --no-switch`"
+            )
         build.fill_to(pages, [min(checkpoints.positions(connection, model.name))])
         with connection.transaction(force_rollback=True):
             connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")

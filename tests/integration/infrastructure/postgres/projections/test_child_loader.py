@@ -11,7 +11,7 @@ import pytest
 
 from orderwright.application.pipeline.ports.projector import RebuildInProgress
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.projections import PostgresRebuild, bulk_load, child_loader, status, verify
+from orderwright.infrastructure.postgres.projections import PostgresRebuild, bulk_load, parallel_load, status, verify
 from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.faults.signals import children_of
@@ -29,8 +29,8 @@ BLOCKED = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() A
 
 
 def always_use_a_child(monkeypatch) -> None:
-    monkeypatch.setattr(child_loader, "MIN_EVENTS", 1)
-    monkeypatch.setattr(child_loader, "usable_cores", lambda: 2)
+    monkeypatch.setattr(parallel_load, "MIN_EVENTS", 1)
+    monkeypatch.setattr(parallel_load, "usable_cores", lambda: 2)
 
 
 @pytest.fixture(autouse=True)
@@ -141,7 +141,7 @@ def test_a_dead_or_frozen_child_fails_the_replay(database, fault) -> None:
                 execute(database, f"SELECT pg_terminate_backend(pid) FROM ({BLOCKED}) AS blocked")
             fill_all(rebuild)
 
-    with pytest.raises(StoreUnavailable, match="second process failed"):
+    with pytest.raises(StoreUnavailable, match="child process of the replay failed"):
         run()
     assert_resumes(database)
 
