@@ -179,7 +179,7 @@ class Pipeline:
         self.cli("migrate", "up")
         self.cli("stock", "receive", "--file", "stock.csv", "--delivery", "benchmark")
         self._processes = [(arguments[0], self._start(arguments, stack)) for arguments in deployment.processes]
-        workers = sum(role in {"worker", "run"} for role, _ in self._processes)
+        workers = sum(map(_workers_of, deployment.processes))
         self.wait_until("SELECT count(*) >= %s FROM holders WHERE starts_with(name, 'worker')", workers)
 
     def cli(self, *arguments: str) -> str:
@@ -292,6 +292,11 @@ class Pipeline:
 
     def row(self, query: LiteralString, *values: object) -> tuple[Any, ...]:
         return self._connection.execute(query, values).fetchall()[0]
+
+
+def _workers_of(arguments: Sequence[str]) -> int:
+    counts = [int(word.removeprefix("--workers=")) for word in arguments if word.startswith("--workers=")]
+    return max(counts, default=1) if arguments[0] in {"worker", "run"} else 0
 
 
 def _write_input_files(directory: Path, count: int) -> None:

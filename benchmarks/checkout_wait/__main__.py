@@ -20,7 +20,7 @@ Two further cases measure the callbacks alone:
   continue those orders. One set is already in the inbox, and the other arrives over eight HTTP connections.
 - `early-callback`: the callback arrives while the authorization is running. The payment needs two calls, or 0.6 s.
 
-The case `waiters` times as many single submissions from eight threads, without and beside 500 clients in `wait_for`.
+The case `waiters` times half as many single submissions from eight threads, without and beside 500 clients in `wait_for`.
 
 With `--compare`, the three cases with checkouts beside a file also run on another checkout. Every ratio is computed
 within a round.

@@ -6,11 +6,14 @@
   one that waits behind the file is passed by most of its orders.
 - Statements: this thread processes an inbox in which each callback concerns a pending authorization. The count includes
   the wake-ups, but not the receipt of a callback or the worker's lookup.
+- Notifications: the payments of those five checkouts must be announced to waiting clients, and none of the file's.
+- Reads: a client waits two seconds for an order that does not change. It reads the order at the start and at the end.
 """
 
 import signal
 import sys
 import time
+from contextlib import suppress
 from statistics import median
 
 from benchmarks.checkout_wait.measurements import ARE_PENDING, IS_INBOX_EMPTY, STORE_CALLBACKS
@@ -20,10 +23,13 @@ from benchmarks.peers.job import make_order
 from benchmarks.peers.systems import Workload, start_orderwright, submission
 from orderwright.application.pipeline.settings.loader import load
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.models import Order
 
 AUTHORIZATIONS = "checkout: a file's authorizations that start before its own"
 STATEMENTS = "callback: statements"
-BOUNDS = {AUTHORIZATIONS: 30, STATEMENTS: 0.5}
+NOTIFICATIONS = "checkout: missing or needless notifications"
+READS = "waiting client: reads of an unchanged order"
+BOUNDS = {AUTHORIZATIONS: 30, NOTIFICATIONS: 0, READS: 2, STATEMENTS: 0.5}
 ORDERS = 300
 PAYMENTS_PER_S = 10
 CHECKOUTS = 5
@@ -39,15 +45,16 @@ PENDING_ORDERS = "SELECT array_agg(order_id) FROM step_runs WHERE step = 'author
 
 
 def measure() -> dict[str, float]:
-    return {AUTHORIZATIONS: _authorizations_before_checkout(), STATEMENTS: _statements_per_callback()}
+    return {**_count_checkouts(), STATEMENTS: _statements_per_callback()}
 
 
-def _authorizations_before_checkout() -> float:
+def _count_checkouts() -> dict[str, float]:
     with start_orderwright(Workload(orders=1)) as system:
         pipeline = system.pipeline
         pipeline.cli("settings", "set", f"rates.payment={PAYMENTS_PER_S}", "--reason", "benchmark")
         system.kill_workers()  # new workers know the rate before their first claim
         system.submit_file(system.next_numbers(ORDERS))
+        system.database.execute("LISTEN orderwright_waiters")
         system.start_workers()
         pipeline.wait_until(HAS_EVENTS, ORDERS, "RiskAssessed")
         numbers = system.next_numbers(CHECKOUTS)
@@ -58,7 +65,13 @@ def _authorizations_before_checkout() -> float:
         order_ids = [make_order(number)["order_id"] for number in numbers]
         payments = [f"payment-{order_id}" for order_id in order_ids]
         pipeline.wait_until(HAVE_STARTED, CHECKOUTS, payments)
-        return float(median(pipeline.row(STARTED_BETWEEN, payments, order_id, order_id)[0] for order_id in order_ids))
+        passed = median(pipeline.row(STARTED_BETWEEN, payments, order_id, order_id)[0] for order_id in order_ids)
+        notified = {notice.payload for notice in system.database.notifies(timeout=30, stop_after=CHECKOUTS)}
+        system.kill_workers()
+        reads: list[Order] = []
+        with pipeline.client() as client, suppress(TimeoutError):
+            client.wait_for(make_order(ORDERS - 1)["order_id"], reads.append, timeout=2)
+    return {AUTHORIZATIONS: passed, NOTIFICATIONS: len(notified ^ set(order_ids)), READS: len(reads)}
 
 
 def _statements_per_callback() -> float:

@@ -111,8 +111,10 @@ def beside_waiters(executable: Path, orders: int) -> Figures:
         clients = [stack.enter_context(shop.connect()) for _ in range(WAITERS // WAITERS_PER_CLIENT)]
 
         def submissions_per_s() -> float:
-            numbers = system.next_numbers(orders)
-            return orders / _seconds(submit_all, lambda number: shop.client.submit(submission(number)), numbers, 8)
+            numbers = system.next_numbers(orders // 2)
+            return len(numbers) / _seconds(
+                submit_all, lambda number: shop.client.submit(submission(number)), numbers, 8
+            )
 
         def wait(number: int) -> None:
             def is_over(_order: Order) -> bool:

@@ -62,6 +62,7 @@ PEERS = {
     "temporal-activities": Peer(f"{TEMPORAL} work", f"{TEMPORAL} with_activities", {0: 100, 300: 200}),
     "temporal-local": Peer(f"{TEMPORAL} work", f"{TEMPORAL} with_local_activities", {0: 100, 300: 200}),
 }
+RUN_WORKERS = {"run-2-workers": 2, "run-1-worker": 1}  # `orderwright run` instead of separate processes
 FASTEST_PEER = "pgqueuer-one-task"
 DEFAULT_PEERS = (FASTEST_PEER, "celery-one-task", "pgqueuer-steps", "celery-gevent", "dbos-steps")
 
@@ -80,6 +81,7 @@ CASES = {
     "8-clients": Case(throughput, Workload(clients=8), rounds=9),
     "8-clients-300ms": Case(throughput, Workload(clients=8, latency_ms=300), peers=[FASTEST_PEER]),
     "1-client": Case(throughput, Workload(clients=1), peers=[FASTEST_PEER], rounds=9),
+    "run": Case(throughput, Workload(clients=8), peers=[*RUN_WORKERS, FASTEST_PEER]),
     "lone": Case(lone_order, Workload(orders=15, counts_statements=True), rounds=1),
     "crash": Case(crash, Workload(orders=40, latency_ms=300, redelivery_s=3), rounds=1),
 }
@@ -88,7 +90,7 @@ CASES = {
 def compare(case: Case, *, broker: Server | None = None) -> dict[str, list[Figures]]:
     """Run and verify the case, print each run, and return each system's rounds."""
     results: dict[str, list[Figures]] = defaultdict(list)
-    peers = [name for name in case.peers if case.workload.latency_ms in PEERS[name].concurrency]
+    peers = [name for name in case.peers if name in RUN_WORKERS or case.workload.latency_ms in PEERS[name].concurrency]
     reference: list[Call] = []
     for name in ["orderwright", *peers] * case.rounds:
         with _start(name, case.workload, broker) as system:
@@ -107,6 +109,10 @@ def _start(name: str, workload: Workload, broker: Server | None) -> Iterator[Sys
     with ExitStack() as stack:
         if name == "orderwright":
             yield stack.enter_context(start_orderwright(workload))
+            return
+        if name in RUN_WORKERS:
+            run = ("run", "--without=web", f"--workers={RUN_WORKERS[name]}")
+            yield stack.enter_context(start_orderwright(workload, processes=[run]))
             return
         server = broker if name.startswith("celery") else None
         if name.startswith("temporal"):

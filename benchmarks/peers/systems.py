@@ -147,7 +147,8 @@ class OrderwrightSystem(System):
         self._submit = stack.enter_context(open_entrance(entrance, pipeline)) if entrance else None
 
     def pids(self) -> list[int]:
-        return [pid for role in ("worker", "relay", "projector") for pid in self.pipeline.pids(role)]
+        run = self.pipeline.pids("run")[:1]  # the measurements add a process's children
+        return run or [pid for role in ("worker", "relay", "projector") for pid in self.pipeline.pids(role)]
 
     def kill_workers(self) -> None:
         self.pipeline.kill_workers()
