@@ -89,13 +89,11 @@ class Supervisor:
             if not self._monitor_thread.is_alive() and not self._closing.is_set():
                 self._monitor_thread.start()
 
-    def stop(self, children: Sequence[Child]) -> list[int]:
-        """Stop these children, and wait for their exit. Return the process IDs of those that were still running."""
+    def stop(self, child: Child) -> None:
+        """Stop a child, and wait for its exit."""
         with self._lock:
-            processes = [self._running.pop(child.name).process for child in children if child.name in self._running]
-        pids = [process.pid for process in processes if process.poll() is None]
-        _terminate(processes, time.monotonic() + self._grace_s)
-        return pids
+            running = self._running.pop(child.name)
+        _terminate([running.process], time.monotonic() + self._grace_s)
 
     def pids(self) -> dict[str, int]:
         """Return the process ID of each child by name."""
@@ -186,12 +184,6 @@ def free_port(preferred: int = 0) -> int:
         except OSError:
             probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
-
-
-def children(run_arguments: Sequence[str] | Callable[[], Sequence[str]], *, workers: int) -> list[Child]:
-    """Return the `orderwright run` process, which includes the first worker, and the further workers."""
-    further = [Child(name=f"worker-{number}", arguments=["worker"]) for number in range(2, workers + 1)]
-    return [Child(name="run", arguments=run_arguments), *further]
 
 
 def _terminate(processes: Sequence[subprocess.Popen[bytes]], deadline: float) -> bool:

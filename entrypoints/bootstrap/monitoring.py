@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from orderwright.application.pipeline.intake.accept import TraceSubmissions
     from orderwright.application.pipeline.ports.alerts import AlertMailer, DailyStats
+    from orderwright.application.support.diagnostics.worker_links import WorkerLink
     from orderwright.infrastructure.monitoring.tracing import OtlpTracer
     from orderwright.infrastructure.postgres.alerts import PostgresAlertState
 
@@ -37,6 +38,7 @@ class Monitoring:
         self._settings = settings
         self._exit_stack = exit_stack
         self._registry: CollectorRegistry | None = None
+        self.further_workers: list[WorkerLink] = []  # their metrics are served with those of this process
 
     def serve_metrics(self, process_type: str, heartbeat: HeartbeatPort) -> HeartbeatPort:
         """Listen on `metrics_address`, if set. Return the heartbeat for the role to use. Raises `Misconfigured`.
@@ -49,8 +51,21 @@ class Monitoring:
 
         if self._registry is None:
             host, ports = parse_metrics_address(self._settings.metrics_address)
-            self._registry = self._exit_stack.enter_context(metrics_server(host, ports))
+            self._registry = self._exit_stack.enter_context(metrics_server(host, ports, self.further_workers))
         return HeartbeatMetrics(heartbeat, process_type, self._registry)
+
+    def report_to_main_process(self, link: "WorkerLink", heartbeat: HeartbeatPort) -> HeartbeatPort:
+        """Like `serve_metrics`, for a further worker of `run`. It opens no port."""
+        from orderwright.application.support.diagnostics.worker_links import LinkedHeartbeat
+
+        heartbeat = LinkedHeartbeat(heartbeat, link)
+        if not self._settings.metrics_address:
+            return heartbeat
+        from orderwright.infrastructure.monitoring.metrics_server import HeartbeatMetrics, ProcessRegistry
+
+        registry = self._registry = ProcessRegistry()
+        link.serve_metrics(lambda: list(registry.collect()))
+        return HeartbeatMetrics(heartbeat, "worker", registry)
 
     def check_metrics_host(self) -> None:
         """Raise `Misconfigured` if `serve_metrics` cannot use the host. A running process may occupy the ports."""

@@ -5,9 +5,9 @@ versions of the code at once.
 """
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from orderwright.domain.errors import StoreUnavailable
@@ -39,10 +39,10 @@ class Reloader:
         return False
 
     @contextmanager
-    def watching(self, supervisor: Supervisor, children: Sequence[Child]) -> Iterator[None]:
-        """Reload the children in the background. If that fails, request a shutdown and raise the error on exit."""
+    def watching(self, supervisor: Supervisor, pipeline: Child) -> Iterator[None]:
+        """Reload the pipeline in the background. If that fails, request a shutdown and raise the error on exit."""
         with ThreadPoolExecutor(1, thread_name_prefix="reload") as pool:
-            reloading = pool.submit(self._reload_on_changes, supervisor, children)
+            reloading = pool.submit(self._reload_on_changes, supervisor, pipeline)
             reloading.add_done_callback(lambda _: self._stopper.stop())
             try:
                 yield
@@ -50,16 +50,18 @@ class Reloader:
                 self._stopper.stop()
             reloading.result()
 
-    def _reload_on_changes(self, supervisor: Supervisor, children: Sequence[Child]) -> None:
+    def _reload_on_changes(self, supervisor: Supervisor, pipeline: Child) -> None:
         for first, *others in self._watcher.changes(self._stopper.is_set):
             more = f" and {len(others)} more" if others else ""
             self._cli.echo(f"reloading, because {os.path.relpath(first)}{more} changed")
-            stopped_pids = supervisor.stop(children)
+            stopped_pids: list[int] = []
+            with suppress(StoreUnavailable):  # the next block reports it
+                stopped_pids = self._runtime.coordination.local_pids("worker", session=supervisor.pids()[pipeline.name])
+            supervisor.stop(pipeline)
             try:
                 self._runtime.maintenance.release_stopped_workers(stopped_pids)
                 self._runtime.maintenance.remove_unused_shop_code()
             except StoreUnavailable as error:
                 self._cli.echo(f"warning: crash recovery will resume any interrupted steps: {error.reason}")
-            for child in children:
-                if not self._stopper.is_set():
-                    supervisor.start(child)
+            if not self._stopper.is_set():
+                supervisor.start(pipeline)

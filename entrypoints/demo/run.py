@@ -27,7 +27,6 @@ from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, order_intake
-from orderwright.entrypoints.bootstrap.process_config import default_name
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.sales_check import check_sales
@@ -35,7 +34,7 @@ from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
 from orderwright.entrypoints.demo.simulator_client import SimulatorClient
 from orderwright.entrypoints.demo.stripe_checkout import Checkout
 from orderwright.entrypoints.demo.techniques import TECHNIQUES, Installation, Replay, WorkerCrash, labelled
-from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
+from orderwright.entrypoints.supervisor import Child, Supervisor, free_port
 
 POLL_INTERVAL_S = 0.25
 STALL_TIMEOUT_S = 120.0
@@ -158,8 +157,9 @@ class DemoRun:
         self._supervisor.environment |= {"ORDERWRIGHT_GATEWAY_URL": url, "ORDERWRIGHT_WAREHOUSE_SERVICE": url}
         if self._checkout:
             self._supervisor.environment |= self._checkout.settings()
-        for child in children(["run", "--without", "web"], workers=self._options.workers):
-            self._supervisor.start(child)
+        self._supervisor.start(
+            Child(name="run", arguments=["run", "--without=web", f"--workers={self._options.workers}"])
+        )
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         try:
@@ -178,10 +178,9 @@ class DemoRun:
     def _await_workers(self, runtime: Runtime) -> None:
         """Wait until every worker has its lease, so that the one to kill gets a share of the orders."""
         while True:
-            names = {default_name("worker", pid=pid) for pid in self._supervisor.pids().values()}
             with suppress(Transient):
-                holders = {lease.holder for lease in runtime.coordination.process_leases() if lease.held}
-                if len(names & holders) >= self._options.workers:
+                pids = runtime.coordination.local_pids("worker", session=self._supervisor.pids()["run"])
+                if len(pids) >= self._options.workers:
                     return
             self._pause(POLL_INTERVAL_S)
 
@@ -283,7 +282,7 @@ class DemoRun:
             ended=sum(stages.get(stage, 0) for stage in FINAL_STAGES),
             stages=stages,
             captured=0 if self._options.orders else sum(total.captured for total in runtime.queries.orders.totals()),
-            processes=len(self._supervisor.pids()) + 1,
+            processes=len(self._supervisor.pids()) + self._options.workers,
         )
 
     def _summarize(self, runtime: Runtime, users: SimulatedUsers, seconds: float) -> summary.Summary:

@@ -13,6 +13,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from orderwright.application.pipeline.breakers.model import State
@@ -27,7 +28,7 @@ from orderwright.entrypoints.bootstrap.process_config import default_name
 from orderwright.entrypoints.bootstrap.projections import damage_stock_levels
 from orderwright.entrypoints.demo import scenario
 from orderwright.entrypoints.demo.simulator_client import SimulatorClient
-from orderwright.entrypoints.supervisor import Child, Supervisor
+from orderwright.entrypoints.supervisor import Supervisor
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,17 +129,16 @@ class WorkerCrash(Technique):
                 self._interrupted = frozenset()
 
     def _kill_busy_worker(self, jobs: Sequence[JobRow]) -> None:
-        pids = self._installation.supervisor.pids()
-        # `run` also contains the intake and the projector, so it is killed only if it has the only worker.
-        candidates = [name for name in pids if name.startswith("worker")] or ["run"]
-        workers = {default_name("worker", pid=pids[name]): name for name in candidates}
+        local_pids = partial(self._runtime.coordination.local_pids, session=self._installation.supervisor.pids()["run"])
+        pids = local_pids("worker")
+        # The first worker's process also has the intake and the projector, so it is killed only if it is alone.
+        workers = {default_name("worker", pid=pid): pid for pid in set(pids).difference(local_pids("run")) or pids}
         for lease in self._runtime.coordination.process_leases():
             if lease.held and lease.holder in workers and self._calls(jobs, lease.name):
-                name = workers[lease.holder]
-                self._kill(name, pids[name], lease.name)
+                self._kill(workers[lease.holder], lease.name)
                 return
 
-    def _kill(self, name: str, pid: int, lease: str) -> None:
+    def _kill(self, pid: int, lease: str) -> None:
         self._position = self._log.head()
         if not self._calls(self._runtime.queries.jobs.find(), lease):
             return
@@ -146,8 +146,6 @@ class WorkerCrash(Technique):
             os.kill(pid, signal.SIGKILL)
         self._killed = default_name("worker", pid=pid)
         jobs = self._runtime.queries.jobs.find()
-        if name != "run":  # the other workers suffice, so the supervisor does not restart this one
-            self._installation.supervisor.stop([Child(name=name, arguments=())])
         requeued = {job.key for job in jobs if job.crashes and job.key.step in self._STEPS}
         self._interrupted = self._calls(jobs, lease) | requeued
         self._announce(f"killed a worker (SIGKILL) with {counted(len(self._interrupted), 'call')} in flight")
