@@ -68,7 +68,7 @@ def _count_checkouts() -> dict[str, float]:
         passed = median(pipeline.row(STARTED_BETWEEN, payments, order_id, order_id)[0] for order_id in order_ids)
         notified = {notice.payload for notice in system.database.notifies(timeout=30, stop_after=CHECKOUTS)}
         system.kill_workers()
-        reads: list[Order] = []
+        reads = list[Order]()
         with pipeline.client() as client, suppress(TimeoutError):
             client.wait_for(make_order(ORDERS - 1)["order_id"], reads.append, timeout=2)
     return {AUTHORIZATIONS: passed, NOTIFICATIONS: len(notified ^ set(order_ids)), READS: len(reads)}

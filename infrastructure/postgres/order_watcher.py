@@ -106,7 +106,7 @@ class OrderWatcher:
     def _await_waiters(self) -> bool:
         """Return whether the thread should continue. If not, the next waiter starts another."""
         while True:
-            has_timed_out = not (self._waiters or self._has_news.wait(IDLE_S))
+            has_timed_out = not (self._is_closed or self._waiters or self._has_news.wait(IDLE_S))
             with self._lock:
                 if self._is_closed or (has_timed_out and not self._waiters):
                     self._thread = None

@@ -8,7 +8,7 @@ import pickle
 import socket
 import struct
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from math import inf
 from typing import Any, cast
@@ -74,3 +74,14 @@ class LinkedHeartbeat:
         if reached:
             self._link.record_reached(time.monotonic() if at is None else at)
         self._heartbeat.beat(reached=reached, at=at)
+
+
+class AllWorkersHeartbeat:
+    """A `HeartbeatPort` decorator for the first worker's file, because a worker that cannot start has no file."""
+
+    def __init__(self, heartbeat: HeartbeatPort, links: Sequence[WorkerLink]) -> None:
+        self._heartbeat = heartbeat
+        self._links = links
+
+    def beat(self, *, reached: bool, at: float | None = None) -> None:
+        self._heartbeat.beat(reached=reached and all(link.is_ready() for link in self._links), at=at)

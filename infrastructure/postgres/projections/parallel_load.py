@@ -54,6 +54,10 @@ class ParallelLoad:
             )
             if len(positions) == 1:
                 continue
+            if not model.independent_orders:  # the declaration came from a setting or a library, and has changed
+                versions.forbid_resuming(self._connection, model, 0)
+                loader.reload_position()
+                continue
             self.loaders.append(loader)
             end = max(target, *positions)
             for number, position in enumerate(positions):
@@ -94,14 +98,13 @@ class ParallelLoad:
 
     def _share_positions(self, loader: BulkLoader, count: int) -> list[int]:
         """Return the positions of an interrupted rebuild's shares, or else divide the build into `count` shares."""
-        if not loader.tables.model.independent_orders:
-            return [loader.position]
         name = loader.tables.model.name
         stored = versions.read(self._connection, name, "build")
         if stored and len(stored.positions) > 1:
             return stored.positions
         positions = [loader.position] * count
-        versions.move(self._connection, name, "build", *positions)
+        if count > 1:
+            versions.move(self._connection, name, "build", *positions)
         return positions
 
 
@@ -124,5 +127,7 @@ def _built_in_for_child(targets: Mapping[BulkLoader, int]) -> list[BulkLoader]:
 def _can_divide(model: Projection) -> bool:
     """A child must be able to import the class. Only `Batch` enforces independence, and an own `apply` bypasses it."""
     kind = type(model)
-    is_importable = kind.__module__ != "__main__" and getattr(sys.modules[kind.__module__], kind.__name__, None) is kind
+    is_importable = (
+        kind.__module__ != "__main__" and getattr(sys.modules.get(kind.__module__), kind.__name__, None) is kind
+    )
     return model.independent_orders and kind.apply is Projection.apply and is_importable

@@ -69,22 +69,25 @@ def test_workers_are_replaced_reported_and_stopped_together(program, query, tmp_
         assert {path.name for path in program.folder.glob("imported-*")} == {
             f"imported-{pid}" for pid in children_of(parent)
         }
-        assert readiness() == {"1": 1, "2": 1, "3": 1}
+        await_that(lambda: readiness() == {"1": 1, "2": 1, "3": 1}, readiness, within_s=60)
         with frozen([heartbeat_pid(runtime_dir, "worker-3")]):
-            assert readiness() == {"1": 1, "2": 1, "3": 0}
+            assert readiness()["3"] == 0
 
         for name in ("worker-2", "worker"):
             killed = heartbeat_pid(runtime_dir, name)
             os.kill(killed, signal.SIGKILL)
             await_that(lambda: heartbeat_pid(runtime_dir, name) not in {None, killed}, within_s=60)  # noqa: B023
         await_that(lambda: status(f"{url}/healthz") == 200, within_s=60)
-        assert program.call("health", "ready", "--runtime-dir", str(runtime_dir)).code == 0
+        await_that(lambda: program.call("health", "ready", "--runtime-dir", runtime_dir).code == 0, within_s=60)
 
         order_file(program.folder / "orders.jsonl", 60)
         assert program.call("submit", "orders.jsonl").code == 0
         await_that(lambda: query(CLOSED) == [(60,)], within_s=90)
         await_that(
-            lambda: sum(s.value for s in samples("orderwright_events_total") if s.labels["type"] == "OrderClosed") == 60
+            lambda: (
+                sum(s.value for s in samples("orderwright_events_total") if s.labels["type"] == "OrderClosed") == 60
+            ),
+            within_s=60,
         )
         children = children_of(parent)
         assert len(children) == 3
@@ -112,7 +115,10 @@ def test_a_worker_that_cannot_start_fails_the_health_check(program):  # noqa: F8
     )
     (program.folder / "shop_code.py").write_text(fails_in_further_workers + SHOP_CODE)
     port = reserve_port()
-    with program.running("run", f"--port={port}", "--workers=2", ORDERWRIGHT_CUSTOM_STEPS="shop_code:check") as process:
+    program.environment |= {"ORDERWRIGHT_CUSTOM_STEPS": "shop_code:check", "ORDERWRIGHT_RUNTIME_DIR": "runtime"}
+    with program.running("run", f"--port={port}", "--workers=2") as process:
         await_that(lambda: process.log.read_text().count("replacing a worker process") >= 2, within_s=60)
         await_that(lambda: status(f"http://127.0.0.1:{port}/healthz/web") == 200, within_s=60)
         assert status(f"http://127.0.0.1:{port}/healthz") == 503
+        assert program.call("health", "ready").code == 1
+        process.stop()

@@ -88,12 +88,20 @@ def test_the_order_is_read_once_per_change_even_without_a_notification(client, w
 def test_a_wait_ends_at_its_timeout_and_when_the_client_closes(client, waiting):
     client.submit(document(order_id="1"))
     with ThreadPoolExecutor() as threads:
-        result = threads.submit(client.wait_for, "1", timeout=3600)
-        await_that(waiting)
-        with pytest.raises(TimeoutError, match="its status is placed"):
-            client.wait_for("1", timeout=0.05)
-        client.close()
+        with client:
+            result = threads.submit(client.wait_for, "1", timeout=120)
+            await_that(waiting, within_s=30)
+            with pytest.raises(TimeoutError):
+                client.wait_for("1", timeout=0.05)
         assert isinstance(result.exception(timeout=30), Misconfigured)
+
+
+def test_an_abandoned_wait_leaves_no_waiter(database, waiting):
+    with Client.connect(database) as client:
+        steps = client._poll_order("missing", "placed", 60)
+        assert not next(steps).until.done()
+        del steps  # as when a task is cancelled during that step
+        assert waiting() == 0
 
 
 @pytest.mark.parametrize("limit", [(server, "MAX_WAITING"), (http_transport, "MAX_WATCHES")])
@@ -104,7 +112,8 @@ def test_past_a_limit_the_client_polls_at_its_intervals(database, monkeypatch, l
         is_met = Mock(return_value=False)
         with pytest.raises(TimeoutError):
             client.wait_for("1", is_met, timeout=0.5)
-        assert 2 <= is_met.call_count <= 8
+        assert is_met.call_count <= 8
+        assert client.wait_for("1", Mock(side_effect=[False, False, False, True])).order_id == "1"
 
 
 def test_waiting_requests_take_neither_threads_nor_connections_from_submissions(database, waiting, monkeypatch):

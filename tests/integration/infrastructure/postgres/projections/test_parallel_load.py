@@ -90,8 +90,10 @@ def test_a_small_replay_starts_no_process(database, monkeypatch):
     assert execute(database, "SELECT DISTINCT pid FROM writers") == [(os.getpid(),)]
 
 
-@pytest.mark.parametrize("cores_afterwards", [1, 2])
-def test_a_replay_resumes_with_its_shares_after_a_killed_child(database, later_events, monkeypatch, cores_afterwards):
+@pytest.mark.parametrize(("cores_afterwards", "is_still_declared"), [(1, True), (2, True), (2, False)])
+def test_a_replay_resumes_after_a_killed_child(
+    database, later_events, monkeypatch, cores_afterwards, is_still_declared
+):
     monkeypatch.setattr(bulk_load, "BUFFER_ROWS", 1)
     others = set(children_of(os.getpid()))
 
@@ -114,6 +116,7 @@ def test_a_replay_resumes_with_its_shares_after_a_killed_child(database, later_e
 
     store_events(database, later_events)
     monkeypatch.setattr(parallel_load, "usable_cores", lambda: cores_afterwards)
+    monkeypatch.setattr(Totals, "independent_orders", is_still_declared)
     assert_matches_the_events(database, replay(PostgresRebuild(database, [Totals()], resume="required")))
 
 
