@@ -366,6 +366,18 @@ BEGIN
     EXECUTE format('ALTER FUNCTION notice_history() SET search_path = %I, pg_temp', current_schema());
 END $$;
 
+CREATE OR REPLACE FUNCTION positions_of_orders(orders text[]) RETURNS TABLE (order_id text, "position" bigint)
+LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    RETURN QUERY
+    SELECT o.id, greatest(0,
+        (SELECT max(own.position + 0) FROM events own
+         WHERE own.stream = ANY (ARRAY['order-' || o.id, 'payment-' || o.id, 'process-' || o.id, 'returns-' || o.id])),
+        (SELECT max(parcel.position + 0) FROM events parcel
+         WHERE parcel.stream > 'fulfillment-' || o.id || '+' AND parcel.stream < 'fulfillment-' || o.id || ','))
+    FROM unnest(orders) AS o(id);
+END $$;
+
 CREATE OR REPLACE FUNCTION recovery_target() RETURNS text LANGUAGE sql AS $$
     SELECT nullif(concat(current_setting('recovery_target'), current_setting('recovery_target_time'),
         current_setting('recovery_target_lsn'), current_setting('recovery_target_name'),

@@ -120,7 +120,7 @@ class OrderWatcher:
             return
         order_ids = list({waiter.order_id for waiter in waiters.values()})
         try:
-            positions = dict(self._database.rows(_SQL["positions"], {"orders": order_ids}, prepare=False))
+            positions = dict(self._database.rows(_SQL["positions"], {"orders": order_ids}))
         except Exception as error:  # noqa: BLE001 - the waiters read their orders, and so get the error themselves
             log.debug("cannot poll the awaited orders", reason=type(error).__name__)
             _complete(waiters)

@@ -8,6 +8,7 @@ from contextlib import ExitStack, closing
 from http.client import HTTPResponse
 from unittest.mock import Mock
 
+import psycopg
 import pytest
 
 from orderwright import AsyncClient, Client, Misconfigured
@@ -183,6 +184,14 @@ def test_the_watcher_knows_the_position_of_every_order(database, pool):
             watcher.watch(order_id, after=position - 1).result(30)
         assert len(current) > 20
         assert not any(change.done() for change in current)
+
+
+def test_a_poll_does_not_scan_a_log_without_statistics(database):
+    store_events(database, generate_history(5, 600).appended)
+    scans = "SELECT seq_scan FROM pg_stat_xact_user_tables WHERE relname = 'events'"
+    with psycopg.connect(database) as connection:
+        connection.execute(order_watcher._SQL["positions"], {"orders": ["order.1", "order.2"]})
+        assert connection.execute(scans).fetchall() == [(0,)]
 
 
 def test_a_client_behind_pgbouncer_sees_the_change(pooled, waiting):
