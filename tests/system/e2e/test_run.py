@@ -5,10 +5,9 @@ import re
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from threading import Event
-from urllib.error import HTTPError
-from urllib.request import Request, urlopen
+from urllib.request import urlopen
 
 import psycopg
 import pytest
@@ -21,6 +20,7 @@ from tests.kit.servers.smtp import SHIP_FROM, smtp_server
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import SqlClient
+from tests.system.e2e.run_process import ready, status
 
 pytestmark = pytest.mark.process
 
@@ -50,28 +50,6 @@ def query(database):
 def smtp():
     with smtp_server() as server:
         yield server
-
-
-@contextmanager
-def ready(program, *arguments, **environment):
-    """Start `run` and wait until all its roles are ready. Yield the process and the URL of its main port."""
-    port = reserve_port()
-    url = f"http://127.0.0.1:{port}"
-    with program.running("run", f"--port={port}", *arguments, **environment) as process:
-        await_that(lambda: status(f"{url}/healthz") == 200, process.log.read_text, within_s=90, interval_s=0.1)
-        yield process, url
-
-
-def status(url, **options):
-    """Return the HTTP status, or None if nothing listens."""
-    try:
-        with urlopen(Request(url, **options), timeout=60) as response:
-            return response.status
-    except HTTPError as error:
-        error.close()
-        return error.code
-    except OSError:
-        return None
 
 
 def await_closed(query, orders):

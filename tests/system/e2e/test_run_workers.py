@@ -8,11 +8,12 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.kit.faults.signals import children_of, frozen
+from tests.kit.postgres.projections import execute
 from tests.kit.program import order_file
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.prometheus import scrape
 from tests.kit.waiting import await_that
-from tests.system.e2e.test_run import program, query, ready, status  # noqa: F401 - fixtures
+from tests.system.e2e.run_process import ready, status
 
 pytestmark = [pytest.mark.process, pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")]
 
@@ -33,6 +34,12 @@ check = CustomStep("check", before="authorize", run=run)
 """
 
 
+@pytest.fixture
+def program(program, simulator):
+    program.environment["ORDERWRIGHT_GATEWAY_URL"] = simulator.url
+    return program
+
+
 def is_running(pid):
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
@@ -47,7 +54,7 @@ def heartbeat_pid(directory, name):
         return None
 
 
-def test_workers_are_replaced_reported_and_stopped_together(program, query, tmp_path):  # noqa: F811
+def test_workers_are_replaced_reported_and_stopped_together(program, database, tmp_path):
     metrics_port, runtime_dir = reserve_port(), tmp_path / "runtime"
     (program.folder / "shop_code.py").write_text(SHOP_CODE)
     environment = {
@@ -80,9 +87,10 @@ def test_workers_are_replaced_reported_and_stopped_together(program, query, tmp_
         await_that(lambda: status(f"{url}/healthz") == 200, within_s=60)
         await_that(lambda: program.call("health", "ready", "--runtime-dir", runtime_dir).code == 0, within_s=60)
 
+        assert program.call("stock", "receive", "MAIN", "TEA", "1000", "--delivery", "D-1").code == 0
         order_file(program.folder / "orders.jsonl", 60)
         assert program.call("submit", "orders.jsonl").code == 0
-        await_that(lambda: query(CLOSED) == [(60,)], within_s=90)
+        await_that(lambda: execute(database, CLOSED) == [(60,)], within_s=90)
         await_that(
             lambda: (
                 sum(s.value for s in samples("orderwright_events_total") if s.labels["type"] == "OrderClosed") == 60
@@ -96,20 +104,20 @@ def test_workers_are_replaced_reported_and_stopped_together(program, query, tmp_
     assert not list(runtime_dir.glob("*.heartbeat"))
 
 
-def test_the_workers_stop_if_their_parent_is_killed(program):  # noqa: F811
+def test_the_workers_stop_if_their_parent_is_killed(program):
     with ready(program, "--workers=2") as (process, _):
         children = children_of(process.process.pid)
         process.process.kill()
         await_that(lambda: not any(map(is_running, children)), within_s=60)
 
 
-def test_a_wrong_setting_ends_all_processes_with_its_exit_code(program):  # noqa: F811
+def test_a_wrong_setting_ends_all_processes_with_its_exit_code(program):
     result = program.call("run", "--port=0", "--workers=2", ORDERWRIGHT_CUSTOM_STEPS="no_such_module:step")
     assert result.code == 3
     assert "no_such_module" in result.err
 
 
-def test_a_worker_that_cannot_start_fails_the_health_check(program):  # noqa: F811
+def test_a_worker_that_cannot_start_fails_the_health_check(program):
     fails_in_further_workers = (
         "import inspect\nassert '_run_further_worker' not in [f.function for f in inspect.stack(0)]\n"
     )
