@@ -30,6 +30,7 @@ from benchmarks.peers.systems import (
     submission,
 )
 from orderwright import Client
+from orderwright.entrypoints.process_tuning import OPEN_FILES, raise_open_file_limit
 from orderwright.models import Order
 from tests.kit.waiting import await_that
 
@@ -104,6 +105,7 @@ def beside_waiters(executable: Path, orders: int) -> Figures:
     """Time single submissions without and with waiting clients, in turns. The workers stand still meanwhile."""
     with _open_shop(executable) as shop, ExitStack() as stack:
         system = shop.system
+        raise_open_file_limit(OPEN_FILES)  # or most of this process's waiters would poll
         awaited = system.next_numbers(WAITERS)
         system.submit_file(awaited)
         system.wait_until_finished()

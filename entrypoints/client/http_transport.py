@@ -1,11 +1,12 @@
 """Send the Python client's requests to the HTTP API."""
 
+import resource
+import threading
 import time
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from contextvars import copy_context
 from ssl import SSLCertVerificationError
-from threading import Thread
 from urllib.parse import urlencode
 
 import msgspec
@@ -17,6 +18,7 @@ from orderwright.application.back_office.api.models import Document, Order
 from orderwright.application.back_office.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.back_office.api.scopes import Scope
 from orderwright.application.back_office.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.support.concurrency.close_on_fork import close_on_fork
 from orderwright.application.support.concurrency.retry_after import parse_retry_after
 from orderwright.application.support.diagnostics.trace_context import trace_headers
 from orderwright.application.support.files.secret_files import reload_secret
@@ -24,8 +26,10 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnkn
 from orderwright.domain.id_encoding import encode_id
 
 MAX_IDLE_CONNECTIONS = 16
-MAX_WATCHES = 100  # each has a thread and a socket, and macOS allows a process 256 open files
+MAX_WATCHES = 500  # in the whole process; each has a thread and a socket
+OPEN_FILES_PER_WATCH = 16  # the application needs the others
 WATCH_MARGIN_S = 2
+_WATCH_THREAD = "orderwright-watch"
 
 
 class HttpTransport:
@@ -48,7 +52,7 @@ class HttpTransport:
             self._prefix = (urllib3.util.parse_url(url).path or "").rstrip("/").removesuffix(BASE_PATH) + BASE_PATH
             self._pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)
             self._single_use_pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)
-            self._watch_pool = urllib3.connection_from_url(url, maxsize=MAX_WATCHES, retries=False)
+            self._watch_pool = _open_watch_pool(url)
         except HTTPError:
             raise Misconfigured("the API URL is invalid; write it like https://orders.example.com") from None
 
@@ -82,9 +86,9 @@ class HttpTransport:
             self._end_watch(change, order)
 
         self._watches.add(change)
-        if len(self._watches) <= MAX_WATCHES:
+        if sum(thread.name == _WATCH_THREAD for thread in threading.enumerate()) < _max_watches():
             with suppress(RuntimeError):  # Python 3.12 starts no threads in an `atexit` handler
-                Thread(target=copy_context().run, args=[request], name="orderwright-watch", daemon=True).start()
+                threading.Thread(target=copy_context().run, args=[request], name=_WATCH_THREAD, daemon=True).start()
                 return change
         self._end_watch(change)
         return change
@@ -156,3 +160,21 @@ class HttpTransport:
                 "check that the URL leads to `orderwright web --serve api`"
             )
             raise to_error(Problem(title="", status=response.status, detail=detail)) from None
+
+
+def _max_watches() -> int:
+    open_files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return MAX_WATCHES if open_files == resource.RLIM_INFINITY else min(MAX_WATCHES, open_files // OPEN_FILES_PER_WATCH)
+
+
+def _open_watch_pool(url: str) -> urllib3.HTTPConnectionPool:
+    """Under gevent, a waiting request survives a fork, and the child must not read its parent's response."""
+    pool = urllib3.connection_from_url(url, maxsize=MAX_WATCHES, retries=False)
+
+    class Connection(pool.ConnectionCls):  # type: ignore[name-defined, misc]
+        def connect(self) -> None:
+            super().connect()
+            close_on_fork(self.sock)
+
+    pool.ConnectionCls = Connection
+    return pool

@@ -3,6 +3,9 @@
 import asyncio
 import json
 import socket
+import subprocess
+import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from http.client import HTTPResponse
@@ -115,6 +118,44 @@ def test_past_a_limit_the_client_polls_at_its_intervals(database, monkeypatch, l
             client.wait_for("1", is_met, timeout=0.5)
         assert is_met.call_count <= 8
         assert client.wait_for("1", Mock(side_effect=[False, False, False, True])).order_id == "1"
+
+
+def test_the_clients_of_a_process_leave_most_open_files_to_the_application(database, waiting, monkeypatch):
+    await_that(lambda: "orderwright-watch" not in {thread.name for thread in threading.enumerate()}, within_s=30)
+    monkeypatch.setattr(http_transport.resource, "getrlimit", lambda _kind: (64, 64))
+    with api_server(database) as api, ExitStack() as stack:
+        clients = [stack.enter_context(Client.connect(api.url, token=api.token)) for _ in range(10)]
+        changes = [client._transport().watch("missing", after=0, seconds=3600) for client in clients]
+        assert [change.done() for change in changes] == [False] * 4 + [True] * 6
+        await_that(lambda: waiting() == 4, within_s=30)
+
+
+def test_under_gevent_a_forked_child_does_not_take_its_parents_response(database, waiting):
+    program = """
+from gevent import monkey; monkey.patch_all()
+import gevent, gevent.os, os, sys
+from orderwright import Client
+change = Client.connect(sys.argv[1], token=sys.argv[2])._transport().watch("1", after=0, seconds=3600)
+gevent.os.tp_read(0, 1)
+if os.fork():
+    os.write(1, b"forked\\n")
+    monkey.get_original("os", "read")(0, 1)  # blocks the whole parent, so that only the child could read
+    print(change.result(20).order_id)
+else:
+    gevent.wait([gevent.spawn(change.result)], timeout=60)
+    os.write(1, b"the child has stopped waiting\\n")
+    os._exit(0)
+"""
+    with api_server(database) as api:
+        command = [sys.executable, "-c", program, api.url, api.token]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+            await_that(waiting, within_s=60)
+            process.stdin.write(b".")
+            lines = {process.stdout.readline()}
+            assert api.send("POST", "/orders", json=document(order_id="1")).status == 201
+            lines.add(process.stdout.readline())
+            assert lines == {b"forked\n", b"the child has stopped waiting\n"}
+            assert process.communicate(b".", timeout=60)[0] == b"1\n"
 
 
 def test_waiting_requests_take_neither_threads_nor_connections_from_submissions(database, waiting, monkeypatch):

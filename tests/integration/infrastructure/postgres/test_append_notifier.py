@@ -90,8 +90,8 @@ def test_listener_wakes_the_caller_and_reconnects_after_a_disconnect(database: s
 
 def test_listener_never_allows_sleep_behind_a_pooler(pooled: str) -> None:
     with listening(pooled) as (listener, _):
-        listener._thread.join(30)
-        assert not listener._thread.is_alive()
+        listener._listener._thread.join(30)
+        assert not listener._listener._thread.is_alive()
         assert not listener.can_sleep()
 
 
