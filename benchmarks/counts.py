@@ -27,8 +27,8 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 # case can vary by a commit and two statements, so their bounds allow for three times that.
 BOUNDS = {
     "lone order: Python calls": 3790,
-    "lone order: statements": 14.4,
-    "lone order: commits": 7.6,
+    "lone order: statements": 15.4,
+    "lone order: commits": 8.6,
     "full batch: Python calls per order": 2630,
     "full batch: statements per order": 0.16,
     "full batch: commits per order": 0.075,

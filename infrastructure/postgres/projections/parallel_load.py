@@ -48,6 +48,8 @@ class ParallelLoad:
             assignments.setdefault(1, []).append(Assignment.of(loader.tables.model, None, targets[loader]))
         for loader, target in targets.items():
             model = loader.tables.model
+            if model.built_in:
+                continue
             usable = processes if _can_divide(model) else 1
             positions = self._share_positions(
                 loader, usable if target - loader.position >= MIN_EVENTS_FOR_SHARES else 1
