@@ -130,9 +130,11 @@ def beside_waiters(executable: Path, orders: int) -> Figures:
         before = submissions_per_s()
         with ThreadPoolExecutor(WAITERS) as threads:
             waits = threads.map(wait, awaited)
-            await_that(lambda: len(waiting) == WAITERS, within_s=TIMEOUT_S)
-            beside = submissions_per_s()
-            has_ended.set()
+            try:
+                await_that(lambda: len(waiting) == WAITERS, within_s=TIMEOUT_S)
+                beside = submissions_per_s()
+            finally:
+                has_ended.set()
             list(waits)
         alone = (before + submissions_per_s()) / 2
     return {"submissions/s": alone, "beside the waiters": beside, "beside / alone": beside / alone}

@@ -20,6 +20,7 @@ from orderwright.application.back_office.api.scopes import Scope
 from orderwright.application.back_office.api.submission import MAX_REQUEST_BYTES
 from orderwright.application.support.concurrency.close_on_fork import close_on_fork
 from orderwright.application.support.concurrency.retry_after import parse_retry_after
+from orderwright.application.support.concurrency.threads import OwnThread
 from orderwright.application.support.diagnostics.trace_context import trace_headers
 from orderwright.application.support.files.secret_files import reload_secret
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable
@@ -88,7 +89,7 @@ class HttpTransport:
         self._watches.add(change)
         if sum(thread.name == _WATCH_THREAD for thread in threading.enumerate()) < _max_watches():
             with suppress(RuntimeError):  # Python 3.12 starts no threads in an `atexit` handler
-                threading.Thread(target=copy_context().run, args=[request], name=_WATCH_THREAD, daemon=True).start()
+                OwnThread(target=copy_context().run, args=[request], name=_WATCH_THREAD, daemon=True).start()
                 return change
         self._end_watch(change)
         return change

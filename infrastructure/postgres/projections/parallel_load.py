@@ -59,6 +59,7 @@ class ParallelLoad:
             if not model.independent_orders:  # the declaration came from a setting or a library, and has changed
                 versions.forbid_resuming(self._connection, model, 0)
                 loader.reload_position()
+                loader.resumed_from = 0
                 continue
             self.loaders.append(loader)
             end = max(target, *positions)
