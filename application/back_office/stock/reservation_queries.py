@@ -1,8 +1,7 @@
 """Read stock reservations from their events, so that the result does not wait for the projector."""
 
-from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
-from datetime import datetime
+from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime, timedelta
 
 from orderwright.application.back_office.stock.models import (
     Reservation,
@@ -10,7 +9,7 @@ from orderwright.application.back_office.stock.models import (
     ReservationStatus,
     ReservedStock,
 )
-from orderwright.application.pipeline.engine.stock_cache import StockCache
+from orderwright.application.pipeline.engine.stock_cache import StockCachePool
 from orderwright.application.pipeline.ports.store import StockStore
 from orderwright.domain import reservation as events
 from orderwright.domain.errors import NotFound
@@ -29,12 +28,12 @@ STATUSES: dict[type[events.ReservationEvent], ReservationStatus] = {
 }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
 class ReservationQuery:
     """Each reference and SKU in an argument is encoded."""
 
-    store: StockStore
-    now: Callable[[], datetime]
+    def __init__(self, *, store: StockStore, now: Callable[[], datetime]) -> None:
+        self._store = store
+        self._caches = StockCachePool(store, now, save_snapshots=False)
 
     def get(self, reference: str) -> Reservation:
         """Return a reservation, even if it has ended. Raises `NotFound`."""
@@ -44,7 +43,7 @@ class ReservationQuery:
 
     def open(self, limit: int) -> list[Reservation]:
         """Return the open reservations that end first."""
-        return self._describe(self.store.reservations.open(limit))
+        return self._describe(self._store.reservations.open(limit))
 
     def holding(self, levels: Iterable[Stock], limit: int) -> list[Reservation]:
         """Return the oldest reservations that have units of this stock, including those that orders have taken over."""
@@ -52,15 +51,13 @@ class ReservationQuery:
         return self._describe(list(dict.fromkeys(reference for _, reference in entries))[:limit])
 
     def _describe(self, references: Sequence[str]) -> list[Reservation]:
-        latest = self.store.reservations.latest(references)
+        latest = self._store.reservations.latest(references)
         last = [latest[reference].event for reference in references if reference in latest]
-        book = self._book(streams_of(units for event in last for units in event.units))
-        return [_reservation(event, book) for event in last]
-
-    def _book(self, streams: Collection[str]) -> StockBook:
-        cache = StockCache(self.store, self.now, save_snapshots=False)
-        cache.read(streams)
-        return cache.book(streams)
+        streams = streams_of(units for event in last for units in event.units)
+        with self._caches.borrow() as cache:
+            cache.read(streams, max_age=timedelta(0))
+            book = cache.book(streams)
+            return [_reservation(event, book) for event in last]
 
 
 def _reservation(event: events.ReservationEvent, book: StockBook) -> Reservation:

@@ -144,7 +144,8 @@ class StockCachePool:
     discards each cache after `POOLED_FOR`, which is shorter than any restore or failover.
     """
 
-    def __init__(self, store: StockStore, clock: Callable[[], datetime]) -> None:
+    def __init__(self, store: StockStore, clock: Callable[[], datetime], *, save_snapshots: bool = True) -> None:
+        self._save_snapshots = save_snapshots
         self._store = store
         self._clock = clock
         self._idle: list[tuple[StockCache, datetime]] = []
@@ -153,7 +154,7 @@ class StockCachePool:
     def borrow(self) -> Iterator[StockCache]:
         """Lend a cache. The borrower commits or undoes its changes. After an error, the cache is discarded."""
         now = self._clock()
-        cache, created_at = StockCache(self._store, self._clock), now
+        cache, created_at = StockCache(self._store, self._clock, save_snapshots=self._save_snapshots), now
         with suppress(IndexError):
             idle = self._idle.pop()
             if timedelta(0) <= now - idle[1] < POOLED_FOR:
